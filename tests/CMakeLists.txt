@@ -103,7 +103,11 @@ function(client_test name script)
   test(${name} LONG NEEDS ${PROGRAMS} COMMAND ${script} --build ${BUILD} ${ARGN})
 endfunction()
 
+# Every C test links this library: see runner/c_test.h.
 find_library(CMOCKA_LIBRARY cmocka REQUIRED)
+add_library(c_test STATIC runner/c_test.c runner/c_test_main.c)
+target_include_directories(c_test PUBLIC ${CMAKE_SOURCE_DIR})
+target_link_libraries(c_test PUBLIC ${CMOCKA_LIBRARY})
 
 add_subdirectory(next)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})

@@ -7,14 +7,12 @@
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <dirent.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MEMBERS_MAX = 100, IN_FLIGHT = 8, WAIT_MS = 30000 };
 
@@ -189,9 +187,8 @@ static uint64_t disk_usage_bytes(const char *path)
     return total;
 }
 
-static void test_concurrent_commits_all_succeed(void **state)
+TEST(test_concurrent_commits_all_succeed)
 {
-    (void)state;
     struct client c;
     local_nodes_open(&cluster, 3, NULL);
     local_nodes_connect(&cluster, 0, &c);
@@ -222,6 +219,5 @@ int main(int argc, char **argv)
         partition_count = (unsigned)atoi(argv[3]);
     if (member_count < 1 || member_count > MEMBERS_MAX || partition_count < member_count)
         return 2;
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_concurrent_commits_all_succeed)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(1, argv);
 }

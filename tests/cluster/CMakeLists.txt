@@ -9,7 +9,7 @@ endif()
 add_library(cluster_harness OBJECT support/harness.c support/raw.c support/corruption.c support/disk_faults.c support/scrape.c support/crowd.c support/users.c support/membership.c)
 add_library(consumer_workload STATIC support/consumer_workload.c support/consumer_workload_member.c)
 target_link_libraries(consumer_workload PUBLIC cli)
-target_link_libraries(cluster_harness PUBLIC consumer_workload fault_workload cli PkgConfig::CURL ${CMOCKA_LIBRARY})
+target_link_libraries(cluster_harness PUBLIC consumer_workload fault_workload cli PkgConfig::CURL c_test)
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
 set(PRELOADED clock_fault crash_fault disk_fault link_fault memory_fault sync_meter)
 foreach(name ${PRELOADED})

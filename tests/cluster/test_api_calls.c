@@ -6,14 +6,12 @@
 #include "flotilla.h"
 
 #include <pthread.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,
@@ -321,7 +319,7 @@ static void wait_for(const struct worker *workers, size_t count)
     }
 }
 
-static void test_api_calls_return_in_time_during_node_faults(void **state)
+TEST(test_api_calls_return_in_time_during_node_faults)
 {
     static const struct {
         const char *name;
@@ -380,9 +378,4 @@ static int close_cluster(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
-        test_api_calls_return_in_time_during_node_faults, open_cluster, close_cluster)};
-    return cmocka_run_group_tests_name("cluster/api_calls", tests, NULL, NULL);
-}
+TEST_FIXTURE(open_cluster, close_cluster);

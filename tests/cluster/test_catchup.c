@@ -3,12 +3,10 @@
 #include "tests/cluster/support/corruption.h"
 #include "tests/cluster/support/harness.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const char *const small_memory[] = {"--memory-bytes=64MiB", "--retention-check=100ms"};
 
@@ -99,24 +97,21 @@ static void run_absence(const char *topic, bool with_retention)
     scenario_end(s);
 }
 
-static void test_follower_catches_up_after_long_absence(void **state)
+TEST(test_follower_catches_up_after_long_absence)
 {
-    (void)state;
     run_absence("away", false);
 }
 
-static void test_follower_behind_log_start_catches_up(void **state)
+TEST(test_follower_behind_log_start_catches_up)
 {
-    (void)state;
     run_absence("away-too-long", true);
 }
 
 /* Kills the catching-up follower and its leader alternately, at random moments during the catch-up. */
-static void test_catchup_completes_despite_repeated_kills(void **state)
+TEST(test_catchup_completes_despite_repeated_kills)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
     static const char *const throttled[] = {"--memory-bytes=64MiB", "--throttle-max-bytes-per-second=1MiB"};
-    (void)state;
     struct scenario_options options = {.topic = "interrupted",
                                        .partitions = 1,
                                        .count = SCENARIO_ENDLESS,
@@ -148,14 +143,4 @@ static void test_catchup_completes_despite_repeated_kills(void **state)
     scenario_wait_leader(s, node);
     scenario_audit(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_follower_catches_up_after_long_absence),
-        cmocka_unit_test(test_follower_behind_log_start_catches_up),
-        cmocka_unit_test(test_catchup_completes_despite_repeated_kills),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

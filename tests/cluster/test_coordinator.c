@@ -6,14 +6,12 @@
 #include "proto/error.h"
 #include "tests/cluster/support/raw.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, MEMBERS = 3, PARTITIONS = 9, KILLS = 4, TIMEOUT_MS = 60000 };
 
@@ -71,6 +69,8 @@ static int tear_down(void **state)
     free(s);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static int connect_to(const struct fixture *s, unsigned node)
 {
@@ -359,7 +359,7 @@ static void kill_coordinator(struct fixture *s, int64_t round)
     assert_true(local_wait_ready(&s->cluster, TIMEOUT_MS));
 }
 
-static void test_members_keep_assignments_after_coordinator_is_killed(void **state)
+TEST(test_members_keep_assignments_after_coordinator_is_killed)
 {
     struct fixture *s = *state;
     (void)find_coordinator(s, 0);
@@ -369,13 +369,4 @@ static void test_members_keep_assignments_after_coordinator_is_killed(void **sta
         wait_stable(s);
         kill_coordinator(s, round);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_members_keep_assignments_after_coordinator_is_killed, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,12 @@
  * lost. */
 #include "tests/cluster/support/disk_faults.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Applies the fault to a stopped node and checks the repair. The node is the preferred leader, so the final
  * read is served from the repaired files. */
@@ -43,9 +41,8 @@ static void corrupt_and_repair(struct scenario *s, unsigned node, const struct d
     scenario_restart_node(s, node);
 }
 
-static void test_corruption_on_stopped_node_is_repaired(void **state)
+TEST(test_corruption_on_stopped_node_is_repaired)
 {
-    (void)state;
     const char *only = getenv("ONLY_FAULT");
     struct scenario *s = scenario_start_files("faulty", 12000, 12000, false);
     unsigned node = scenario_preferred_leader(s);
@@ -63,9 +60,8 @@ static void test_corruption_on_stopped_node_is_repaired(void **state)
 }
 
 /* Corrupts two of three replicas at the same time. Both are patched, and neither truncates its log. */
-static void test_corruption_on_two_replicas_is_repaired(void **state)
+TEST(test_corruption_on_two_replicas_is_repaired)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("two-faulty", 12000, 12000, false);
     unsigned intact = scenario_random(s, 3) + 1;
     struct replica_files files;
@@ -101,9 +97,8 @@ static void test_corruption_on_two_replicas_is_repaired(void **state)
 
 /* Corrupts the files of a running leader. The read that detects the corruption must be served,
  * and the node must repair its log. */
-static void test_corruption_on_running_leader_is_repaired(void **state)
+TEST(test_corruption_on_running_leader_is_repaired)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("rotting", 12000, 12000, false);
     struct replica_files files;
     scenario_verify(s);
@@ -126,9 +121,8 @@ static void test_corruption_on_running_leader_is_repaired(void **state)
 }
 
 /* The background scrub must find corruption that no client reads, here in a sealed segment of a follower. */
-static void test_scrub_finds_corruption_in_unread_data(void **state)
+TEST(test_scrub_finds_corruption_in_unread_data)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("unread", 12000, 12000, true);
     struct replica_files files;
     scenario_verify(s);
@@ -174,9 +168,8 @@ static void kill_with_enough_segments(struct scenario *s, unsigned node)
 
 /* Corrupts the same node repeatedly under load. The test never corrupts a second node: corruption in unread
  * data is found late, so two replicas could then be corrupt at once. */
-static void test_repeated_corruption_under_load_loses_nothing(void **state)
+TEST(test_repeated_corruption_under_load_loses_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("faulty-under-load", SCENARIO_ENDLESS, 4000, false);
     struct replica_files files;
     scenario_wait_acknowledged(s, 8000);
@@ -193,16 +186,4 @@ static void test_repeated_corruption_under_load_loses_nothing(void **state)
     scenario_verify(s);
     scenario_audit(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_corruption_on_stopped_node_is_repaired),
-        cmocka_unit_test(test_corruption_on_two_replicas_is_repaired),
-        cmocka_unit_test(test_corruption_on_running_leader_is_repaired),
-        cmocka_unit_test(test_scrub_finds_corruption_in_unread_data),
-        cmocka_unit_test(test_repeated_corruption_under_load_loses_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

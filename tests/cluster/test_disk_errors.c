@@ -6,9 +6,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- full disks ---- */
 
@@ -56,9 +54,8 @@ static void unmount_disks(struct scenario *s)
 
 static struct scenario *mounted; /* The scenario to unmount in the teardown after a failure. */
 
-static int unmount_leftovers(void **state)
+static int unmount_leftovers(void **)
 {
-    (void)state;
     if (mounted != NULL) {
         unmount_disks(mounted);
     }
@@ -123,9 +120,8 @@ static bool another_leads(void *data)
     return scenario_leader(o->scenario, 0) != o->node;
 }
 
-static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
+TEST_WITH(test_full_disk_rejects_writes_until_space_is_freed, NULL, unmount_leftovers)
 {
-    (void)state;
     if (!may_mount()) {
         print_message("skipped: mounting a small tmpfs is not permitted here\n");
         skip();
@@ -214,11 +210,10 @@ static unsigned lead_on_failing_disk(struct scenario *s)
     return node;
 }
 
-static void test_write_error_on_leader_moves_leadership(void **state)
+TEST(test_write_error_on_leader_moves_leadership)
 {
     static const char *const calls[] = {"fdatasync", "pwritev"};
     static const char *const early_checkpoints[] = {"--wal-checkpoint=500ms"}; /* These sync the segment. */
-    (void)state;
     struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = "failing",
                                                                         .partitions = 1,
                                                                         .count = SCENARIO_ENDLESS,
@@ -251,9 +246,8 @@ static void test_write_error_on_leader_moves_leadership(void **state)
 
 /* NFS accepts writes beyond a quota and reports the error at the sync. The journal, the metadata log and the
  * partitions must not acknowledge such writes, and must recover without a restart. */
-static void test_node_recovers_without_restart_after_sync_exceeds_disk_quota(void **state)
+TEST(test_node_recovers_without_restart_after_sync_exceeds_disk_quota)
 {
-    (void)state;
     struct scenario *s = scenario_start("quota", 3, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 2000);
     unsigned node = lead_on_failing_disk(s);
@@ -301,9 +295,8 @@ static void shut_down_on_full_disk(const char *wal_option, const char *message)
     scenario_end(s);
 }
 
-static void test_shutdown_completes_on_full_disk(void **state)
+TEST(test_shutdown_completes_on_full_disk)
 {
-    (void)state;
     shut_down_on_full_disk("--wal-bytes=0", "could not be closed");
     shut_down_on_full_disk("--wal-checkpoint=100ms", "msg=\"stopped\"");
 }
@@ -331,22 +324,19 @@ static void fail_syncs_of_node(const char *where)
     scenario_end(s);
 }
 
-static void test_journal_sync_error_stops_node(void **state)
+TEST(test_journal_sync_error_stops_node)
 {
-    (void)state;
     fail_syncs_of_node("/journal");
 }
 
-static void test_wal_sync_error_stops_node(void **state)
+TEST(test_wal_sync_error_stops_node)
 {
-    (void)state;
     fail_syncs_of_node("/wal/");
 }
 
 /* A sync error in the metadata log stops this node's replica of it. The node recovers after a restart. */
-static void test_metadata_sync_error_stops_replica(void **state)
+TEST(test_metadata_sync_error_stops_replica)
 {
-    (void)state;
     struct scenario *s = scenario_start("failing-metadata", 3, SCENARIO_ENDLESS, 5000);
     char error[256] = "";
     scenario_wait_acknowledged(s, 2000);
@@ -372,11 +362,10 @@ static void test_metadata_sync_error_stops_replica(void **state)
 }
 
 /* A read error stops the leader's replica, and the consumer receives its records from another replica. */
-static void test_read_error_on_leader_causes_failover(void **state)
+TEST(test_read_error_on_leader_causes_failover)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
     static const char *const caches[] = {"--memory-bytes=64MiB"};
-    (void)state;
     struct scenario_options options = {.topic = "failing-reads",
                                        .partitions = 1,
                                        .count = 12000,
@@ -504,9 +493,8 @@ static void unrestricted(struct lone_node *n)
     (void)n;
 }
 
-static void test_startup_fails_without_write_access(void **state)
+TEST(test_startup_fails_without_write_access)
 {
-    (void)state;
     struct lone_node n;
     if (geteuid() != 0) {
         print_message("skipped: only root can switch to an unprivileged user\n");
@@ -535,9 +523,8 @@ static void test_startup_fails_without_write_access(void **state)
     lone_node_destroy(&n);
 }
 
-static void test_startup_fails_with_low_file_limit(void **state)
+TEST(test_startup_fails_with_low_file_limit)
 {
-    (void)state;
     struct lone_node n;
     lone_node_create(&n);
     lone_node_run(&n, few_files, NULL);
@@ -545,21 +532,4 @@ static void test_startup_fails_with_low_file_limit(void **state)
     assert_int_equal(n.status, 1);
     assert_non_null(strstr(n.output, "too few open files"));
     lone_node_destroy(&n);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_startup_fails_without_write_access),
-        cmocka_unit_test(test_startup_fails_with_low_file_limit),
-        cmocka_unit_test_teardown(test_full_disk_rejects_writes_until_space_is_freed, unmount_leftovers),
-        cmocka_unit_test(test_write_error_on_leader_moves_leadership),
-        cmocka_unit_test(test_node_recovers_without_restart_after_sync_exceeds_disk_quota),
-        cmocka_unit_test(test_shutdown_completes_on_full_disk),
-        cmocka_unit_test(test_journal_sync_error_stops_node),
-        cmocka_unit_test(test_wal_sync_error_stops_node),
-        cmocka_unit_test(test_metadata_sync_error_stops_replica),
-        cmocka_unit_test(test_read_error_on_leader_causes_failover),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,10 @@
 
 #include "node/storage/journal/journal_format.h"
 #include "proto/schema/storage.pb-c.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     PARTITION_GROUP = 0x11,
@@ -150,18 +148,16 @@ static void corrupt_on_disk(void (*corrupt_fn)(struct journal_file *j), unsigned
     victim_recovers(&v);
 }
 
-static void test_corrupt_snapshot_is_restored_from_other_journal_copy(void **state)
+TEST(test_corrupt_snapshot_is_restored_from_other_journal_copy)
 {
     static void (*const ways[])(struct journal_file *) = {cut, flip, zero, swap};
-    (void)state;
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
         corrupt_on_disk(ways[i], 1, "from the other copy");
     }
 }
 
-static void test_previous_snapshot_is_used_if_newest_is_truncated_in_both_copies(void **state)
+TEST(test_previous_snapshot_is_used_if_newest_is_truncated_in_both_copies)
 {
-    (void)state;
     corrupt_on_disk(cut, JOURNAL_COPIES, "journal: discarded a torn tail");
 }
 
@@ -208,9 +204,8 @@ static void corrupt_before_checksum(struct victim *v, void (*corrupt_fn)(Flotill
     victim_start(v, JOURNAL_COPIES);
 }
 
-static void test_snapshot_with_zero_index_is_ignored(void **state)
+TEST(test_snapshot_with_zero_index_is_ignored)
 {
-    (void)state;
     struct victim v;
     corrupt_before_checksum(&v, zero_index);
     victim_wait_log(&v, "group=snapshot/0 msg=\"the journal's snapshot record can't be read");
@@ -237,20 +232,8 @@ static void follow_advice(void (*corrupt_fn)(Flotilla__SnapshotRecord *r), const
     victim_recovers(&v);
 }
 
-static void test_snapshot_not_matching_log_is_rejected_with_advice(void **state)
+TEST(test_snapshot_not_matching_log_is_rejected_with_advice)
 {
-    (void)state;
     follow_advice(flip_term, "the log of snapshot/0 does not fit its snapshot");
     follow_advice(cut_state, "snapshot/0: the state in its snapshot can't be read");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_corrupt_snapshot_is_restored_from_other_journal_copy),
-        cmocka_unit_test(test_previous_snapshot_is_used_if_newest_is_truncated_in_both_copies),
-        cmocka_unit_test(test_snapshot_with_zero_index_is_ignored),
-        cmocka_unit_test(test_snapshot_not_matching_log_is_rejected_with_advice),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

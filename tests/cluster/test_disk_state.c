@@ -3,23 +3,21 @@
  * message that names the file and the remedy. */
 #include "tests/cluster/support/disk_faults.h"
 
-#include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- the metadata log ---- */
 
-static void test_corrupt_metadata_log_is_repaired(void **state)
+TEST(test_corrupt_metadata_log_is_repaired)
 {
     static bool (*const ways[])(struct replica_files *) = {corrupt_flip_active, corrupt_truncate_active,
                                                            corrupt_zero_active, corrupt_delete_all,
                                                            corrupt_delete_indexes};
-    (void)state;
     struct scenario *s = scenario_start("metadata-corrupt", 3, SCENARIO_ENDLESS, 4000);
     struct replica_files files;
     for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++) {
@@ -60,9 +58,8 @@ static void run(const char *format, ...)
 }
 
 /* Two of three replicas have lost acknowledged entries and do not know their end. The third has them all. */
-static void test_corrupt_majority_is_repaired_from_the_last_copy(void **state)
+TEST(test_corrupt_majority_is_repaired_from_the_last_copy)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("majority", 12000, 12000, false);
     struct replica_files files;
     long from[4];
@@ -178,9 +175,8 @@ static void assert_startup_fails(struct scenario *s, unsigned node, const struct
     scenario_restart_node(s, node);
 }
 
-static void test_startup_fails_with_unusable_journal_or_identity(void **state)
+TEST(test_startup_fails_with_unusable_journal_or_identity)
 {
-    (void)state;
     struct scenario *s = scenario_start("refused", 3, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 2000);
     for (size_t i = 0; i < sizeof(startup_faults) / sizeof(startup_faults[0]); i++) {
@@ -191,9 +187,8 @@ static void test_startup_fails_with_unusable_journal_or_identity(void **state)
 }
 
 /* When one copy of the journal is corrupt, the node restores it from the other copy. */
-static void test_journal_with_one_corrupt_copy_is_restored(void **state)
+TEST(test_journal_with_one_corrupt_copy_is_restored)
 {
-    (void)state;
     struct scenario *s = scenario_start("healed-journal", 3, SCENARIO_ENDLESS, 5000);
     char path[CORRUPTION_PATH_MAX];
     for (unsigned i = 0; i < JOURNALS * COPIES; i++) {
@@ -217,10 +212,9 @@ static void test_journal_with_one_corrupt_copy_is_restored(void **state)
 }
 
 /* The journal also records the node's identity, so a corrupt or missing identity file can be restored. */
-static void test_lost_identity_is_restored_from_journal(void **state)
+TEST(test_lost_identity_is_restored_from_journal)
 {
     static void (*const ways[])(const char *) = {flip_middle, empty_file, remove_file};
-    (void)state;
     struct scenario *s = scenario_start("lost-identity", 3, SCENARIO_ENDLESS, 5000);
     char path[CORRUPTION_PATH_MAX];
     scenario_wait_acknowledged(s, 2000);
@@ -268,9 +262,8 @@ static void restore_outdated_journal(void (*stop_for_backup)(struct scenario *s,
     scenario_end(s);
 }
 
-static void test_outdated_journal_is_detected_and_repaired(void **state)
+TEST(test_outdated_journal_is_detected_and_repaired)
 {
-    (void)state;
     restore_outdated_journal(scenario_stop_node, scenario_stop_node,
                              "the journal is older than the replica's log");
     restore_outdated_journal(scenario_stop_node, scenario_kill, "the journal is older than the WAL");
@@ -278,9 +271,8 @@ static void test_outdated_journal_is_detected_and_repaired(void **state)
 }
 
 /* Swaps the directories of two partitions. Every batch is valid but belongs to the other partition. */
-static void test_swapped_partition_directories_are_repaired(void **state)
+TEST(test_swapped_partition_directories_are_repaired)
 {
-    (void)state;
     struct scenario *s = scenario_start("swapped", 2, 20000, 10000);
     char a[CORRUPTION_PATH_MAX], b[CORRUPTION_PATH_MAX];
     unsigned node = scenario_preferred_leader(s);
@@ -298,9 +290,8 @@ static void test_swapped_partition_directories_are_repaired(void **state)
 
 /* Follows the advice of the startup errors: without its data directory, the node rejoins with empty
  * replicas. */
-static void test_node_rejoins_after_losing_data_directory(void **state)
+TEST(test_node_rejoins_after_losing_data_directory)
 {
-    (void)state;
     struct scenario *s = scenario_start_files("lost-disk", 20000, 8000, false);
     char data[CORRUPTION_PATH_MAX], aside[CORRUPTION_PATH_MAX];
     unsigned node = scenario_preferred_leader(s);
@@ -315,19 +306,4 @@ static void test_node_rejoins_after_losing_data_directory(void **state)
     scenario_wait_leader(s, node);
     scenario_audit(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_corrupt_metadata_log_is_repaired),
-        cmocka_unit_test(test_corrupt_majority_is_repaired_from_the_last_copy),
-        cmocka_unit_test(test_startup_fails_with_unusable_journal_or_identity),
-        cmocka_unit_test(test_outdated_journal_is_detected_and_repaired),
-        cmocka_unit_test(test_swapped_partition_directories_are_repaired),
-        cmocka_unit_test(test_node_rejoins_after_losing_data_directory),
-        cmocka_unit_test(test_lost_identity_is_restored_from_journal),
-        cmocka_unit_test(test_journal_with_one_corrupt_copy_is_restored),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,14 +4,12 @@
 #include "tests/cluster/support/raw.h"
 #include "tests/cluster/support/scrape.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct leader_elsewhere {
     struct scenario *scenario;
@@ -26,9 +24,8 @@ static bool led_by_another(void *data)
 }
 
 /* A leader that resumes after SIGSTOP must not acknowledge writes or serve stale data. */
-static void test_no_record_is_lost_when_frozen_leader_resumes(void **state)
+TEST(test_no_record_is_lost_when_frozen_leader_resumes)
 {
-    (void)state;
     struct scenario *s = scenario_start("frozen", 1, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 5000);
     unsigned old = scenario_leader(s, 0);
@@ -71,9 +68,8 @@ static bool all_partitions_are_quiescent(void *data)
 }
 
 /* Prints the failover time. unit/consensus/quiescence asserts its limit, on a simulated clock. */
-static void test_frozen_leader_of_quiescent_partitions_is_replaced(void **state)
+TEST(test_frozen_leader_of_quiescent_partitions_is_replaced)
 {
-    (void)state;
     struct scenario *s = scenario_start("quiescent", 12, 1000, 5000);
     scenario_verify(s);
     scenario_wait_settled(s);
@@ -131,9 +127,8 @@ static void block(struct scenario *s, unsigned node, const uint32_t *peers, size
 
 /* Isolates the leader from both followers. It must stop serving immediately, the followers must elect a new
  * leader, and the cluster must recover when the links return. */
-static void test_isolated_leader_serves_nothing(void **state)
+TEST(test_isolated_leader_serves_nothing)
 {
-    (void)state;
     static const char *const node_options[] = {"--allow-fault-injection=true"};
     struct scenario_options options = {.topic = "mainland",
                                        .partitions = 1,
@@ -197,9 +192,8 @@ static void *probe_run(void *data)
 
 /* Restarts each node gracefully. No record may fail, and the other nodes must stay ready while leadership
  * moves away and back. */
-static void test_rolling_restart_keeps_other_nodes_ready(void **state)
+TEST(test_rolling_restart_keeps_other_nodes_ready)
 {
-    (void)state;
     struct scenario *s = scenario_start("rolling", 6, SCENARIO_ENDLESS, 5000);
     struct probe probe = {.scenario = s};
     assert_int_equal(pthread_create(&probe.thread, NULL, probe_run, &probe), 0);
@@ -222,15 +216,4 @@ static void test_rolling_restart_keeps_other_nodes_ready(void **state)
     assert_int_equal(probe.flips, 0);
     scenario_end_load(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_record_is_lost_when_frozen_leader_resumes),
-        cmocka_unit_test(test_frozen_leader_of_quiescent_partitions_is_replaced),
-        cmocka_unit_test(test_isolated_leader_serves_nothing),
-        cmocka_unit_test(test_rolling_restart_keeps_other_nodes_ready),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,21 +4,18 @@
 #include "tests/cluster/support/raw.h"
 
 #include "proto/bytes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CLOSE_MS = 10000 };
 
 static struct local_cluster cluster;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     if (!local_scratch(&cluster, 1)) {
         print_error("%s\n", cluster.error);
         return -1;
@@ -26,11 +23,12 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int stop(void **)
 {
-    (void)state;
     return local_destroy(&cluster) ? 0 : -1;
 }
+
+GROUP_FIXTURE(start, stop);
 
 static void assert_serves(void)
 {
@@ -54,9 +52,8 @@ static void assert_closes(const void *data, size_t size)
     assert_serves();
 }
 
-static void test_http_or_tls_bytes_close_connection(void **state)
+TEST(test_http_or_tls_bytes_close_connection)
 {
-    (void)state;
     static const char http[] = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
     static const unsigned char tls[] = {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3, 0, 0,
                                         0,    0, 0, 0, 0, 0, 0, 0, 0,    0, 0, 0};
@@ -64,9 +61,8 @@ static void test_http_or_tls_bytes_close_connection(void **state)
     assert_closes(tls, sizeof(tls));
 }
 
-static void test_oversized_frame_closes_connection(void **state)
+TEST(test_oversized_frame_closes_connection)
 {
-    (void)state;
     unsigned char head[FRAME_HEAD_SIZE] = {0};
     store_le32(head, 1u << 30);
     store_le32(head + 4, 10);
@@ -77,9 +73,8 @@ static void test_oversized_frame_closes_connection(void **state)
     assert_closes(head, sizeof(head));
 }
 
-static void test_hello_with_unknown_version_is_rejected(void **state)
+TEST(test_hello_with_unknown_version_is_rejected)
 {
-    (void)state;
     Flotilla__HelloRequest hello = FLOTILLA__HELLO_REQUEST__INIT;
     struct raw_frame reply;
     hello.min_version = 900;
@@ -95,9 +90,8 @@ static void test_hello_with_unknown_version_is_rejected(void **state)
 }
 
 /* The node must ignore protobuf fields that only a newer client knows. */
-static void test_request_with_unknown_fields_is_accepted(void **state)
+TEST(test_request_with_unknown_fields_is_accepted)
 {
-    (void)state;
     ProtobufCMessageUnknownField later[] = {
         {.tag = 2047, .wire_type = PROTOBUF_C_WIRE_TYPE_VARINT, .len = 1, .data = (uint8_t[]){42}},
         {.tag = 2046,
@@ -128,9 +122,8 @@ static void test_request_with_unknown_fields_is_accepted(void **state)
     close(fd);
 }
 
-static void test_node_keeps_serving_after_receiving_random_bytes(void **state)
+TEST(test_node_keeps_serving_after_receiving_random_bytes)
 {
-    (void)state;
     const char *given = getenv("SCENARIO_SEED");
     unsigned seed = given != NULL ? (unsigned)strtoul(given, NULL, 0) : (unsigned)cli_wall_ms();
     print_message("seed %u (SCENARIO_SEED replays it)\n", seed);
@@ -152,16 +145,4 @@ static void test_node_keeps_serving_after_receiving_random_bytes(void **state)
         close(fd);
     }
     assert_serves();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_http_or_tls_bytes_close_connection),
-        cmocka_unit_test(test_oversized_frame_closes_connection),
-        cmocka_unit_test(test_hello_with_unknown_version_is_rejected),
-        cmocka_unit_test(test_request_with_unknown_fields_is_accepted),
-        cmocka_unit_test(test_node_keeps_serving_after_receiving_random_bytes),
-    };
-    return cmocka_run_group_tests(tests, start, stop);
 }

@@ -4,13 +4,11 @@
 #include "tests/cluster/support/consumer_workload.h"
 #include "tests/cluster/support/harness.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PARTITIONS = 12, RATE = 2000, TIMEOUT_MS = 20000 };
 
@@ -57,6 +55,9 @@ static int stop_workload(void **state)
     s->has_workload = false;
     return 0;
 }
+
+GROUP_FIXTURE(set_up, tear_down);
+TEST_FIXTURE(NULL, stop_workload);
 
 static struct consumer_workload *start_workload(struct fixture *s, const char *topic,
                                                 const char *const *options)
@@ -111,7 +112,7 @@ static void finish(struct consumer_workload *c)
     assert_int_equal(lost, 0);
 }
 
-static void test_records_are_processed_once_when_members_join_and_leave_cleanly(void **state)
+TEST(test_records_are_processed_once_when_members_join_and_leave_cleanly)
 {
     struct consumer_workload *c = start_workload(*state, "in-order", patient);
     static const unsigned sizes[] = {1, 3, 6, 14, 4, 2};
@@ -131,7 +132,7 @@ static void test_records_are_processed_once_when_members_join_and_leave_cleanly(
     assert_int_equal(c->duplicates, 0);
 }
 
-static void test_killed_member_is_replaced(void **state)
+TEST(test_killed_member_is_replaced)
 {
     struct consumer_workload *c = start_workload(*state, "killed", NULL);
     join(c, false);
@@ -149,7 +150,7 @@ static void test_killed_member_is_replaced(void **state)
 }
 
 /* When the frozen member resumes, its commits are rejected and it rejoins as a new member. */
-static void test_frozen_member_is_replaced_and_rejoins(void **state)
+TEST(test_frozen_member_is_replaced_and_rejoins)
 {
     static const char *const options[] = {"session.timeout.ms", "1500", NULL};
     struct consumer_workload *c = start_workload(*state, "frozen", options);
@@ -175,29 +176,6 @@ static unsigned coordinator(struct fixture *s, const char *group)
         info->partitions[flotilla_group_partition(group, (int32_t)info->partition_count)]->leader_id;
     flotilla_result_free(info);
     return node;
-}
-
-static void test_coordinator_kill_causes_no_rebalance(void **state)
-{
-    struct fixture *s = *state;
-    struct consumer_workload *c = start_workload(s, "coordinator", patient);
-    for (int i = 0; i < 3; i++) {
-        join(c, false);
-    }
-    wait_stable(c);
-    wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
-    unsigned rebalances = consumer_workload_rebalances(c), node = coordinator(s, c->group);
-    assert_true(local_signal(&s->cluster, node, SIGKILL));
-    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
-    wait_stable(c);
-    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
-    assert_true(local_start_node(&s->cluster, node));
-    assert_true(local_wait_ready(&s->cluster, 30000));
-    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
-    wait_stable(c);
-    assert_int_equal(consumer_workload_rebalances(c), rebalances);
-    finish(c);
-    assert_int_equal(c->duplicates, 0);
 }
 
 /* ---- tests with individual consumers ---- */
@@ -287,7 +265,7 @@ static void make_topic(struct fixture *s, const char *topic, uint32_t partitions
     }
 }
 
-static void test_restarted_static_member_keeps_assignment(void **state)
+TEST_WITH(test_restarted_static_member_keeps_assignment, NULL, NULL)
 {
     static const char *const options[][5] = {{"group", "static", "group.instance.id", "a", NULL},
                                              {"group", "static", "group.instance.id", "b", NULL}};
@@ -308,7 +286,7 @@ static void test_restarted_static_member_keeps_assignment(void **state)
     flotilla_consumer_destroy(readers[0].consumer);
 }
 
-static void test_pattern_subscription_gets_new_partitions(void **state)
+TEST_WITH(test_pattern_subscription_gets_new_partitions, NULL, NULL)
 {
     static const char *const options[] = {"group", "pattern", NULL};
     struct fixture *s = *state;
@@ -329,7 +307,7 @@ static void test_pattern_subscription_gets_new_partitions(void **state)
 }
 
 /* In at-most-once mode, a batch is committed before the poll returns it. */
-static void test_at_most_once_consumer_commits_before_delivery(void **state)
+TEST_WITH(test_at_most_once_consumer_commits_before_delivery, NULL, NULL)
 {
     static const char *const options[] = {"group", "most", "processing", "at-most-once", NULL};
     struct fixture *s = *state;
@@ -361,17 +339,25 @@ static void test_at_most_once_consumer_commits_before_delivery(void **state)
     flotilla_result_free(offsets);
 }
 
-int main(void)
+TEST(test_coordinator_kill_causes_no_rebalance)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_records_are_processed_once_when_members_join_and_leave_cleanly,
-                                  stop_workload),
-        cmocka_unit_test_teardown(test_killed_member_is_replaced, stop_workload),
-        cmocka_unit_test_teardown(test_frozen_member_is_replaced_and_rejoins, stop_workload),
-        cmocka_unit_test(test_restarted_static_member_keeps_assignment),
-        cmocka_unit_test(test_pattern_subscription_gets_new_partitions),
-        cmocka_unit_test(test_at_most_once_consumer_commits_before_delivery),
-        cmocka_unit_test_teardown(test_coordinator_kill_causes_no_rebalance, stop_workload),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
+    struct fixture *s = *state;
+    struct consumer_workload *c = start_workload(s, "coordinator", patient);
+    for (int i = 0; i < 3; i++) {
+        join(c, false);
+    }
+    wait_stable(c);
+    wait_until(has_processed, c, TIMEOUT_MS, "records are processed");
+    unsigned rebalances = consumer_workload_rebalances(c), node = coordinator(s, c->group);
+    assert_true(local_signal(&s->cluster, node, SIGKILL));
+    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
+    wait_stable(c);
+    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
+    assert_true(local_start_node(&s->cluster, node));
+    assert_true(local_wait_ready(&s->cluster, 30000));
+    assert_true(consumer_workload_wait_commit(c, cli_now_ns(), TIMEOUT_MS) >= 0);
+    wait_stable(c);
+    assert_int_equal(consumer_workload_rebalances(c), rebalances);
+    finish(c);
+    assert_int_equal(c->duplicates, 0);
 }

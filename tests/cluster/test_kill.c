@@ -2,20 +2,17 @@
  * in order. */
 #include "tests/cluster/support/harness.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static double metric_sum(struct scenario *s, unsigned a, unsigned b, const char *series)
 {
     return scenario_metric(s, a, series) + scenario_metric(s, b, series);
 }
 
-static void test_leader_kill_loses_nothing(void **state)
+TEST(test_leader_kill_loses_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start("kill-leader", 3, 30000, 10000);
     scenario_wait_acknowledged(s, 10000);
     unsigned victim = scenario_leader(s, 0), left = victim % 3 + 1, other = left % 3 + 1;
@@ -31,9 +28,8 @@ static void test_leader_kill_loses_nothing(void **state)
     scenario_end(s);
 }
 
-static void test_kill_of_all_nodes_loses_nothing(void **state)
+TEST(test_kill_of_all_nodes_loses_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start("kill-all", 3, 30000, 10000);
     for (unsigned round = 0; round < 2; round++) {
         scenario_wait_acknowledged(s, 8000 + round * 10000);
@@ -48,9 +44,8 @@ static void test_kill_of_all_nodes_loses_nothing(void **state)
     scenario_end(s);
 }
 
-static void test_kill_during_startup_loses_nothing(void **state)
+TEST(test_kill_during_startup_loses_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start("kill-starting", 3, SCENARIO_ENDLESS, 8000);
     unsigned victim = 2;
     scenario_wait_acknowledged(s, 4000);
@@ -66,9 +61,8 @@ static void test_kill_during_startup_loses_nothing(void **state)
 }
 
 /* Kills one node at a time under load, so a majority is always alive. */
-static void test_repeated_single_kills_lose_nothing(void **state)
+TEST(test_repeated_single_kills_lose_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start("kill-loop", 6, SCENARIO_ENDLESS, 6000);
     for (unsigned round = 1; round <= 8; round++) {
         scenario_wait_acknowledged(s, round * 4000);
@@ -82,9 +76,8 @@ static void test_repeated_single_kills_lose_nothing(void **state)
 }
 
 /* Kills one, two or all three nodes under load, without waiting for the replicas to catch up in between. */
-static void test_kills_of_random_node_sets_lose_nothing(void **state)
+TEST(test_kills_of_random_node_sets_lose_nothing)
 {
-    (void)state;
     struct scenario *s = scenario_start("kill-sets", 3, SCENARIO_ENDLESS, 5000);
     for (unsigned round = 1; round <= 10; round++) {
         scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 1000);
@@ -110,16 +103,4 @@ static void test_kills_of_random_node_sets_lose_nothing(void **state)
     scenario_verify(s);
     scenario_audit(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_leader_kill_loses_nothing),
-        cmocka_unit_test(test_kill_of_all_nodes_loses_nothing),
-        cmocka_unit_test(test_kill_during_startup_loses_nothing),
-        cmocka_unit_test(test_repeated_single_kills_lose_nothing),
-        cmocka_unit_test(test_kills_of_random_node_sets_lose_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,12 @@
 #include "client/cli/util/operation.h"
 #include "tests/cluster/support/harness.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 60000 };
 
@@ -94,9 +92,8 @@ static struct scenario *start_nodes(const char *topic, unsigned count, size_t vo
     return s;
 }
 
-static void test_decommission_of_the_controller_survives_crashes(void **state)
+TEST(test_decommission_of_the_controller_survives_crashes)
 {
-    (void)state;
     char arguments[64];
     struct scenario *s = start_nodes("leaving", 6, 5);
     unsigned leaving = wait_shape(s, 6, 5);
@@ -127,9 +124,8 @@ static bool fourth_node_votes(void *data)
            scenario_log_has(data, 2, 0, "step=promote node_id=4");
 }
 
-static void test_dead_node_loses_its_vote_and_is_removed(void **state)
+TEST(test_dead_node_loses_its_vote_and_is_removed)
 {
-    (void)state;
     struct scenario *s = start_nodes("dead", 4, 3);
     run(s, 1, "status", 0, "learner");
     run(s, 1, "remove 3", 2, "--dead");
@@ -152,9 +148,8 @@ static void test_dead_node_loses_its_vote_and_is_removed(void **state)
     scenario_end(s);
 }
 
-static void test_three_nodes_shrink_to_one(void **state)
+TEST(test_three_nodes_shrink_to_one)
 {
-    (void)state;
     struct scenario *s = start_nodes("shrinking", 3, 3);
     run(s, 3, "decommission 1", 1, "topic shrinking has 3 replicas");
     run(s, 3, "decommission 1 --shrink", 0, "has left the cluster");
@@ -164,14 +159,4 @@ static void test_three_nodes_shrink_to_one(void **state)
     run(s, 3, "decommission 3 --shrink", 1, "last active node");
     scenario_end_load(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_decommission_of_the_controller_survives_crashes),
-        cmocka_unit_test(test_dead_node_loses_its_vote_and_is_removed),
-        cmocka_unit_test(test_three_nodes_shrink_to_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,9 +11,7 @@
 #include "proto/kafka/codec.h"
 #include "proto/schema/peer.pb-c.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +20,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #ifdef __SANITIZE_ADDRESS__ /* Shadow memory, red zones and the quarantine inflate the RSS. */
 enum { SANITIZER_RSS_FACTOR = 8 };
@@ -74,10 +72,9 @@ static void start_cluster(struct fixture *s)
     assert_true(local_wait_ready(&s->cluster, 60000));
 }
 
-static int begin(void **state)
+static int begin(void **)
 {
     struct rlimit files;
-    (void)state;
     getrlimit(RLIMIT_NOFILE, &files);
     files.rlim_cur = files.rlim_max;
     setrlimit(RLIMIT_NOFILE, &files);
@@ -94,14 +91,17 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     flotilla_client_destroy(current->client);
     bool ok = local_destroy(&current->cluster);
     free(current);
     return ok ? 0 : -1;
 }
+
+/* Each test gets a new cluster, because memory growth depends on the heap state that earlier tests leave
+ * behind. */
+TEST_FIXTURE(begin, end);
 
 static void measure_baseline(struct fixture *s)
 {
@@ -147,9 +147,8 @@ static size_t cap_connections(size_t wanted)
     return wanted < node_takes - 100 ? wanted : node_takes - 100;
 }
 
-static void test_idle_connections_use_little_memory(void **state)
+TEST(test_idle_connections_use_little_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     measure_baseline(s);
@@ -166,9 +165,8 @@ static bool all_closed(void *data)
 }
 
 /* The client port and the peer port must close connections that never send HELLO. */
-static void test_connections_without_hello_are_closed(void **state)
+TEST(test_connections_without_hello_are_closed)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd clients, peers;
     measure_baseline(s);
@@ -197,9 +195,8 @@ static bool only_these_are_connected(void *data)
 
 /* Hosts disappear, some in the middle of a frame. The node must detect this with keepalive probes after a
  * minute of silence, and must keep idle connections whose hosts are alive. */
-static void test_half_open_connections_are_closed(void **state)
+TEST(test_half_open_connections_are_closed)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd living, idle, sending;
     unsigned char beginning[FRAME_HEAD_SIZE + 1000] = {0};
@@ -237,10 +234,9 @@ static void *send_slowly(void *data)
 }
 
 /* The node must rate-limit its reads from slow senders, because each read delays the other clients. */
-static void test_slow_senders_are_rate_limited(void **state)
+TEST(test_slow_senders_are_rate_limited)
 {
     enum { SENDERS = 500, READS_AT_FIRST = 20, READS_PER_SAMPLE = 20, READS_PER_MS = 10 };
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     pthread_t thread;
@@ -259,9 +255,8 @@ static void test_slow_senders_are_rate_limited(void **state)
 
 /* ---- oversized and incomplete frames ---- */
 
-static void test_oversized_frames_close_connections(void **state)
+TEST(test_oversized_frames_close_connections)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd clients, peers;
     unsigned char head[FRAME_HEAD_SIZE] = {0};
@@ -282,9 +277,8 @@ static void test_oversized_frames_close_connections(void **state)
 
 /* Each connection sends part of a 60 MiB frame. Together the parts exceed the node's memory limit for
  * clients. */
-static void test_incomplete_frames_use_limited_memory(void **state)
+TEST(test_incomplete_frames_use_limited_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd clients, peers;
     size_t size = 6 * MIB;
@@ -308,9 +302,8 @@ static void test_incomplete_frames_use_limited_memory(void **state)
 }
 
 /* Each connection claims to be an unknown node of this cluster and then begins a large frame. */
-static void test_unknown_peers_are_disconnected(void **state)
+TEST(test_unknown_peers_are_disconnected)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd peers;
     size_t size = 2 * MIB;
@@ -365,9 +358,8 @@ static void fill_topic(struct fixture *s)
 }
 
 /* The clients subscribe to the topic, send 32 fetch requests each, and never read a response. */
-static void test_slow_readers_use_limited_memory(void **state)
+TEST(test_slow_readers_use_limited_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     fill_topic(s);
@@ -396,9 +388,8 @@ static unsigned find_led_partition(struct fixture *s, const char *topic, uint8_t
 }
 
 /* Each client sends 1000 long-polling fetch requests at the end of the log. */
-static void test_many_waiting_fetches_use_limited_memory(void **state)
+TEST(test_many_waiting_fetches_use_limited_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     Flotilla__FetchRequest fetch = FLOTILLA__FETCH_REQUEST__INIT;
@@ -469,9 +460,8 @@ static bool all_have_response(void *data)
 }
 
 /* Thousands of consumers wait in a fetch. A single new record must complete all of their requests. */
-static void test_waiting_kafka_consumers_all_receive_record(void **state)
+TEST(test_waiting_kafka_consumers_all_receive_record)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
@@ -497,9 +487,8 @@ static void test_waiting_kafka_consumers_all_receive_record(void **state)
     bytes_close(&fetch);
 }
 
-static void test_slow_kafka_readers_use_limited_memory(void **state)
+TEST(test_slow_kafka_readers_use_limited_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
@@ -516,9 +505,8 @@ static void test_slow_kafka_readers_use_limited_memory(void **state)
 }
 
 /* Each waiting Fetch request lists the same partition tens of thousands of times. */
-static void test_long_kafka_partition_lists_use_limited_memory(void **state)
+TEST(test_long_kafka_partition_lists_use_limited_memory)
 {
-    (void)state;
     struct fixture *s = current;
     struct crowd crowd;
     struct bytes fetch;
@@ -566,9 +554,8 @@ static double flood_rate(struct workload *f, unsigned n, uint64_t began_ns)
 }
 
 /* Runs three producers, each of which could saturate the cluster alone. */
-static void test_all_producers_succeed_when_load_exceeds_capacity(void **state)
+TEST(test_all_producers_succeed_when_load_exceeds_capacity)
 {
-    (void)state;
     struct fixture *s = current;
     struct workload alone, together[PRODUCERS];
     assert_int_equal(flotilla_topic_create(s->client,
@@ -603,26 +590,3 @@ static void test_all_producers_succeed_when_load_exceeds_capacity(void **state)
     assert_true(max_growth < 256 * (uint64_t)MIB);
 }
 
-/* Each test gets a new cluster, because memory growth depends on the heap state that earlier tests leave
- * behind. */
-#define ISOLATED(name) cmocka_unit_test_setup_teardown(name, begin, end)
-
-int main(void)
-{
-    const struct CMUnitTest attacks[] = {
-        ISOLATED(test_idle_connections_use_little_memory),
-        ISOLATED(test_connections_without_hello_are_closed),
-        ISOLATED(test_half_open_connections_are_closed),
-        ISOLATED(test_slow_senders_are_rate_limited),
-        ISOLATED(test_oversized_frames_close_connections),
-        ISOLATED(test_incomplete_frames_use_limited_memory),
-        ISOLATED(test_waiting_kafka_consumers_all_receive_record),
-        ISOLATED(test_many_waiting_fetches_use_limited_memory),
-        ISOLATED(test_unknown_peers_are_disconnected),
-        ISOLATED(test_long_kafka_partition_lists_use_limited_memory),
-        ISOLATED(test_all_producers_succeed_when_load_exceeds_capacity),
-        ISOLATED(test_slow_readers_use_limited_memory),
-        ISOLATED(test_slow_kafka_readers_use_limited_memory),
-    };
-    return cmocka_run_group_tests(attacks, NULL, NULL);
-}

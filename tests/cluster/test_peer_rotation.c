@@ -3,14 +3,12 @@
 #include "tests/cluster/support/harness.h"
 #include "tests/cluster/support/scrape.h"
 #include "tests/unit/support/certificates.h"
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PARTITIONS = 3, CONNECTIONS = 2 * (NODES - 1), TIMEOUT_MS = 60000, PATH_SIZE = 4300 };
 enum credentials { CERTIFICATES = 1, SECRET = 2 };
@@ -167,7 +165,12 @@ static void end(struct scenario *s)
     scenario_end(s);
 }
 
-static void test_migration_and_ca_rotation_lose_nothing(void **state)
+#define TEST_ON_ONE_AND_TWO_CORES(name)                                                                      \
+    TEST_CASE(#name, name, NULL, NULL, &(unsigned){1});                                                      \
+    TEST_CASE(#name " on two cores", name, NULL, NULL, &(unsigned){2});                                      \
+    TEST_FUNCTION(name)
+
+TEST_ON_ONE_AND_TWO_CORES(test_migration_and_ca_rotation_lose_nothing)
 {
     struct certificate old, new;
     struct scenario *s = start(state);
@@ -190,7 +193,7 @@ static void test_migration_and_ca_rotation_lose_nothing(void **state)
     end(s);
 }
 
-static void test_migration_and_secret_rotation_lose_nothing(void **state)
+TEST_ON_ONE_AND_TWO_CORES(test_migration_and_secret_rotation_lose_nothing)
 {
     char old[66], new[66];
     struct scenario *s = start(state);
@@ -208,16 +211,4 @@ static void test_migration_and_secret_rotation_lose_nothing(void **state)
     complete_step(s, 3);
     assert_int_equal(sum_of_leader_epochs(s), epochs);
     end(s);
-}
-
-int main(void)
-{
-    static unsigned one_core = 1, two_cores = 2;
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_prestate(test_migration_and_ca_rotation_lose_nothing, &one_core),
-        cmocka_unit_test_prestate(test_migration_and_secret_rotation_lose_nothing, &one_core),
-        cmocka_unit_test_prestate(test_migration_and_ca_rotation_lose_nothing, &two_cores),
-        cmocka_unit_test_prestate(test_migration_and_secret_rotation_lose_nothing, &two_cores),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

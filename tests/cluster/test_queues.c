@@ -5,14 +5,12 @@
 
 #include <poll.h>
 #include <pthread.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, TIMEOUT_MS = 30000, IDLE_MS = 300 };
 
@@ -185,12 +183,11 @@ static void assert_result_has(const char *operation, const char *arguments, cons
     flotilla_result_free(result);
 }
 
-static void test_queue_administration_round_trip(void **state)
+TEST(test_queue_administration_round_trip)
 {
     const struct flotilla_queue_info *info;
     uint64_t purged;
     int created;
-    (void)state;
     expect(0, flotilla_queue_create(
                   client, &FLOTILLA_QUEUE(.name = "a", .settings = LIST("lease", "5s"), .setting_count = 1),
                   TIMEOUT_MS, &created, ERROR));
@@ -237,10 +234,9 @@ static void test_queue_administration_round_trip(void **state)
     assert_non_null(strstr(error, "there is no queue 'a'"));
 }
 
-static void test_virtual_host_is_a_separate_namespace(void **state)
+TEST(test_virtual_host_is_a_separate_namespace)
 {
     struct flotilla_client *other = connect_to(2, LIST("vhost", "test"));
-    (void)state;
     expect(FLOTILLA_ERR_UNKNOWN_VHOST,
            flotilla_queue_create(other, &FLOTILLA_QUEUE(.name = "hidden"), TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_vhost_create(client, "test", TIMEOUT_MS, NULL, ERROR));
@@ -254,12 +250,11 @@ static void test_virtual_host_is_a_separate_namespace(void **state)
     flotilla_client_destroy(other);
 }
 
-static void test_exchange_routes_by_its_bindings(void **state)
+TEST(test_exchange_routes_by_its_bindings)
 {
     const struct flotilla_exchange exchange = FLOTILLA_EXCHANGE(.name = "events", .type = "topic");
     const struct flotilla_binding binding =
         FLOTILLA_BINDING(.exchange = "events", .destination = "mail", .routing_key = "user.*");
-    (void)state;
     create_queue("mail", NULL);
     expect(FLOTILLA_ERR_UNKNOWN_EXCHANGE, flotilla_publish(sender, "events", "user.new", TEXT("x"), ERROR));
     expect(0, flotilla_exchange_create(client, &exchange, TIMEOUT_MS, NULL, ERROR));
@@ -283,10 +278,9 @@ static void test_exchange_routes_by_its_bindings(void **state)
     expect(0, flotilla_exchange_delete(client, "events", FLOTILLA_IF_UNUSED, TIMEOUT_MS, ERROR));
 }
 
-static void test_attached_queue_gets_every_record_after_its_creation(void **state)
+TEST(test_attached_queue_gets_every_record_after_its_creation)
 {
     struct flotilla_producer *producer;
-    (void)state;
     expect(0, flotilla_topic_create(client, &FLOTILLA_TOPIC(.name = "orders", .partitions = 3), TIMEOUT_MS,
                                     ERROR));
     expect(0, flotilla_producer_create(&producer, client, NULL, NULL, NULL, ERROR));
@@ -306,10 +300,9 @@ static void test_attached_queue_gets_every_record_after_its_creation(void **stat
 
 /* ---- messages ---- */
 
-static void test_message_keeps_its_fields_and_follows_priority_and_delay(void **state)
+TEST(test_message_keeps_its_fields_and_follows_priority_and_delay)
 {
     const struct flotilla_header header = {"color", 5, "red", 3};
-    (void)state;
     create_queue("fields", LIST("priorities", "4"));
     expect(0, flotilla_send(sender, "fields", TEXT("late", .delay_ms = 3600000, .priority = 3), ERROR));
     expect(0, flotilla_send(sender, "fields", TEXT("low", .key = "k", .key_size = 1, .id = "7"), ERROR));
@@ -330,11 +323,10 @@ static void test_message_keeps_its_fields_and_follows_priority_and_delay(void **
     flotilla_receiver_destroy(receiver);
 }
 
-static void test_largest_message_arrives_intact(void **state)
+TEST(test_largest_message_arrives_intact)
 {
     enum { SIZE = 16 * 1024 * 1024 };
     char *body = calloc(1, SIZE + 1);
-    (void)state;
     body[SIZE - 1] = 'z';
     create_queue("large", NULL);
     expect(FLOTILLA_ERR_TOO_LARGE,
@@ -349,9 +341,8 @@ static void test_largest_message_arrives_intact(void **state)
     free(body);
 }
 
-static void test_failed_message_is_retried_dead_lettered_and_redriven(void **state)
+TEST(test_failed_message_is_retried_dead_lettered_and_redriven)
 {
-    (void)state;
     create_queue("jobs", LIST("max-attempts", "2", "backoff-min", "10ms"));
     struct flotilla_receiver *receiver = open_receiver(client, "jobs", NULL);
     expect(0, flotilla_send(sender, "jobs", TEXT("poison"), ERROR));
@@ -378,9 +369,8 @@ static void test_failed_message_is_retried_dead_lettered_and_redriven(void **sta
     flotilla_receiver_destroy(receiver);
 }
 
-static void test_closed_receiver_returns_unseen_messages_uncounted(void **state)
+TEST(test_closed_receiver_returns_unseen_messages_uncounted)
 {
-    (void)state;
     create_queue("unseen", LIST("backoff-on", "none"));
     send_numbers("unseen", 10);
     struct flotilla_receiver *receiver = open_receiver(client, "unseen", NULL);
@@ -395,10 +385,9 @@ static void test_closed_receiver_returns_unseen_messages_uncounted(void **state)
     flotilla_receiver_destroy(receiver);
 }
 
-static void test_receiver_with_max_messages_leases_no_others(void **state)
+TEST(test_receiver_with_max_messages_leases_no_others)
 {
     const struct flotilla_message *m;
-    (void)state;
     create_queue("limited", NULL);
     send_numbers("limited", 10);
     struct flotilla_receiver *receiver = open_receiver(client, "limited", LIST("max.messages", "3"));
@@ -412,9 +401,8 @@ static void test_receiver_with_max_messages_leases_no_others(void **state)
     assert_int_equal(describe("limited").stats.acknowledged, 3);
 }
 
-static void test_busy_application_loses_only_the_lease_that_it_holds(void **state)
+TEST(test_busy_application_loses_only_the_lease_that_it_holds)
 {
-    (void)state;
     create_queue("busy", LIST("lease", "6s", "backoff-min", "1h", "backoff-max", "1h"));
     send_numbers("busy", 3);
     struct flotilla_receiver *receiver = open_receiver(client, "busy", NULL);
@@ -430,11 +418,10 @@ static void test_busy_application_loses_only_the_lease_that_it_holds(void **stat
     flotilla_receiver_destroy(receiver);
 }
 
-static void test_deleted_queue_ends_its_receiver(void **state)
+TEST(test_deleted_queue_ends_its_receiver)
 {
     const struct flotilla_message *m;
     struct flotilla_receiver *missing;
-    (void)state;
     create_queue("doomed", NULL);
     struct flotilla_receiver *receiver = open_receiver(client, "doomed", NULL);
     expect(0, flotilla_queue_delete(client, "doomed", 0, TIMEOUT_MS, ERROR));
@@ -501,13 +488,12 @@ static void on_reply(void *data, int status, const char *message, const struct f
     *(atomic_int *)data = status == 0 ? number_of(reply) + 1 : status;
 }
 
-static void test_concurrent_requests_get_their_own_replies(void **state)
+TEST(test_concurrent_requests_get_their_own_replies)
 {
     static atomic_int results[CALLS];
     struct flotilla_client *other = connect_to(3, NULL);
     struct flotilla_sender *replies;
     const struct flotilla_message *reply;
-    (void)state;
     create_queue("calls", NULL);
     expect(FLOTILLA_ERR_UNKNOWN_QUEUE,
            flotilla_request(sender, NULL, "none", TEXT("0"), TIMEOUT_MS, &reply, ERROR));
@@ -544,10 +530,9 @@ static void restart_node(unsigned node)
     assert_true(local_start_node(&cluster, node) && local_wait_ready(&cluster, TIMEOUT_MS));
 }
 
-static void test_killed_leader_causes_no_error_and_no_redelivery(void **state)
+TEST(test_killed_leader_causes_no_error_and_no_redelivery)
 {
     struct flotilla_sender *s;
-    (void)state;
     create_queue("failover", NULL);
     unsigned leader = describe("failover").leader;
     struct flotilla_client *sending = connect_to(leader % NODES + 1, NULL);
@@ -567,12 +552,11 @@ static void test_killed_leader_causes_no_error_and_no_redelivery(void **state)
     restart_node(leader);
 }
 
-static void test_killed_node_of_the_client_loses_leases_but_no_message(void **state)
+TEST(test_killed_node_of_the_client_loses_leases_but_no_message)
 {
     enum { COUNT = 5000 };
     static int seen[COUNT];
     struct flotilla_sender *s;
-    (void)state;
     create_queue("moved", LIST("dedup-window", "10m", "backoff-on", "none"));
     unsigned node = describe("moved").leader % NODES + 1;
     struct flotilla_client *sending = connect_to(node, NULL);
@@ -602,10 +586,9 @@ static void test_killed_node_of_the_client_loses_leases_but_no_message(void **st
     restart_node(node);
 }
 
-static void test_stopped_node_of_the_client_duplicates_no_message(void **state)
+TEST(test_stopped_node_of_the_client_duplicates_no_message)
 {
     struct flotilla_sender *s;
-    (void)state;
     create_queue("drained", NULL);
     unsigned node = describe("drained").leader % NODES + 1;
     struct flotilla_client *c = connect_to(node, NULL);
@@ -627,10 +610,9 @@ static void test_stopped_node_of_the_client_duplicates_no_message(void **state)
     restart_node(node);
 }
 
-static void test_stopped_node_of_the_client_counts_no_failure(void **state)
+TEST(test_stopped_node_of_the_client_counts_no_failure)
 {
     enum { COUNT = 10 };
-    (void)state;
     create_queue("spared", LIST("backoff-on", "none"));
     send_numbers("spared", COUNT);
     unsigned node = describe("spared").leader % NODES + 1;
@@ -651,9 +633,8 @@ static void test_stopped_node_of_the_client_counts_no_failure(void **state)
     flotilla_client_destroy(c);
 }
 
-static int open_cluster(void **state)
+static int open_cluster(void **)
 {
-    (void)state;
     setenv("FLOTILLA_ELECTION_TIMEOUT", "3s", 1); /* A busy machine must cause no election. */
     if (!local_scratch(&cluster, NODES))
         return -1;
@@ -661,35 +642,11 @@ static int open_cluster(void **state)
     return flotilla_sender_create(&sender, client, NULL, NULL, NULL, ERROR);
 }
 
-static int close_cluster(void **state)
+static int close_cluster(void **)
 {
-    (void)state;
     flotilla_sender_destroy(sender);
     flotilla_client_destroy(client);
     return local_destroy(&cluster) ? 0 : -1;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queue_administration_round_trip),
-        cmocka_unit_test(test_virtual_host_is_a_separate_namespace),
-        cmocka_unit_test(test_exchange_routes_by_its_bindings),
-        cmocka_unit_test(test_attached_queue_gets_every_record_after_its_creation),
-        cmocka_unit_test(test_message_keeps_its_fields_and_follows_priority_and_delay),
-        cmocka_unit_test(test_largest_message_arrives_intact),
-        cmocka_unit_test(test_failed_message_is_retried_dead_lettered_and_redriven),
-        cmocka_unit_test(test_closed_receiver_returns_unseen_messages_uncounted),
-        cmocka_unit_test(test_receiver_with_max_messages_leases_no_others),
-        cmocka_unit_test(test_busy_application_loses_only_the_lease_that_it_holds),
-        cmocka_unit_test(test_deleted_queue_ends_its_receiver),
-        cmocka_unit_test(test_concurrent_requests_get_their_own_replies),
-        cmocka_unit_test(test_killed_leader_causes_no_error_and_no_redelivery),
-        cmocka_unit_test(test_killed_node_of_the_client_loses_leases_but_no_message),
-        cmocka_unit_test(test_stopped_node_of_the_client_duplicates_no_message),
-        cmocka_unit_test(test_stopped_node_of_the_client_counts_no_failure),
-    };
-    if (getenv("ONLY_TEST") != NULL)
-        cmocka_set_test_filter(getenv("ONLY_TEST"));
-    return cmocka_run_group_tests_name("cluster/queues", tests, open_cluster, close_cluster);
-}
+GROUP_FIXTURE(open_cluster, close_cluster);

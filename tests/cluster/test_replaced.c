@@ -3,13 +3,11 @@
  * records. */
 #include "tests/cluster/support/harness.h"
 
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void wipe_disk(struct scenario *s, unsigned node)
 {
@@ -30,9 +28,8 @@ static bool has_leader(struct scenario *s)
     return led;
 }
 
-static void test_wiped_and_lagging_replicas_elect_no_leader(void **state)
+TEST(test_wiped_and_lagging_replicas_elect_no_leader)
 {
-    (void)state;
     struct scenario *s = scenario_start("replaced", 1, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 2000);
     unsigned complete = scenario_leader(s, 0), wiped = complete % 3 + 1, lagging = (complete + 1) % 3 + 1;
@@ -57,10 +54,9 @@ static void test_wiped_and_lagging_replicas_elect_no_leader(void **state)
 }
 
 /* The wiped node must recover even if it is killed repeatedly before it has caught up. */
-static void test_wiped_node_recovers_despite_kills_during_catchup(void **state)
+TEST(test_wiped_node_recovers_despite_kills_during_catchup)
 {
     enum { KILLS = 5 };
-    (void)state;
     struct scenario *s = scenario_start("refilled", 3, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 4000);
     scenario_kill(s, 2);
@@ -77,13 +73,4 @@ static void test_wiped_node_recovers_despite_kills_during_catchup(void **state)
     scenario_wait_settled(s);
     scenario_end_load(s);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_wiped_node_recovers_despite_kills_during_catchup),
-        cmocka_unit_test(test_wiped_and_lagging_replicas_elect_no_leader),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,15 +3,13 @@
 #include "tests/cluster/support/disk_faults.h"
 #include "tests/cluster/support/scrape.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Each partition gets too few bytes for a write to its segment, so only the WAL has the records. */
 enum { NODES = 3, PARTITIONS = 6, RECORDS = 1200, SOLE_RECORDS = 10, TIMEOUT_MS = 60000 };
@@ -88,9 +86,8 @@ static bool accept_losses(void *scenario)
 
 /* ---- one node ---- */
 
-static void test_verify_accepts_entries_that_only_the_wal_holds(void **state)
+TEST(test_verify_accepts_entries_that_only_the_wal_holds)
 {
-    (void)state;
     struct scenario *s = start_filled();
     cli_sleep_ms(DURABLE_INDEX_LAG_MS);
     scenario_verify_files(s, 1);
@@ -135,21 +132,18 @@ static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *
     return repaired;
 }
 
-static void test_flipped_bit_in_wal_costs_one_replica(void **state)
+TEST(test_flipped_bit_in_wal_costs_one_replica)
 {
-    (void)state;
     assert_int_equal(corrupt_and_repair(corrupt_flip_wal, "a record is corrupt"), 1);
 }
 
-static void test_truncated_wal_file_is_repaired(void **state)
+TEST(test_truncated_wal_file_is_repaired)
 {
-    (void)state;
     assert_true(corrupt_and_repair(corrupt_truncate_wal, "the file is truncated") >= PARTITIONS);
 }
 
-static void test_missing_wal_file_is_repaired(void **state)
+TEST(test_missing_wal_file_is_repaired)
 {
-    (void)state;
     assert_true(corrupt_and_repair(corrupt_delete_wal, "the file is missing") >= PARTITIONS);
 }
 
@@ -182,9 +176,8 @@ static int64_t produce_one(struct scenario *s, const char *topic)
 }
 
 /* The third node cannot know that it has everything that the other two had committed. */
-static void test_majority_with_wal_loss_is_repaired_from_the_last_copy(void **state)
+TEST(test_majority_with_wal_loss_is_repaired_from_the_last_copy)
 {
-    (void)state;
     struct scenario *s = start_filled();
     lose_majority(s, NODES - 1, corrupt_delete_wal);
     scenario_wait_settled(s);
@@ -193,9 +186,8 @@ static void test_majority_with_wal_loss_is_repaired_from_the_last_copy(void **st
     scenario_end(s);
 }
 
-static void test_wal_loss_on_all_nodes_waits_until_it_is_accepted(void **state)
+TEST(test_wal_loss_on_all_nodes_waits_until_it_is_accepted)
 {
-    (void)state;
     struct scenario *s = start_filled();
     cli_sleep_ms(DURABLE_INDEX_LAG_MS);
     lose_majority(s, NODES, corrupt_delete_wal);
@@ -220,9 +212,8 @@ static bool lists_loss_of_idle_partition(void *scenario)
 }
 
 /* No journal knows the lost frame, so no log has a hole, and any partition may have had records in it. */
-static void test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted(void **state)
+TEST(test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted)
 {
-    (void)state;
     struct scenario *s = start_filled();
     cli_sleep_ms(DURABLE_INDEX_LAG_MS);
     produce_one(s, s->topic);
@@ -326,9 +317,8 @@ static int64_t drop_doubtful_write(bool is_in_metadata, const char *problem, con
     return other_offset;
 }
 
-static void test_dropping_a_doubtful_write_affects_only_its_partition(void **state)
+TEST(test_dropping_a_doubtful_write_affects_only_its_partition)
 {
-    (void)state;
     assert_int_equal(drop_doubtful_write(false,
                                          "1 replica waits for node 1, which may have the last write before "
                                          "the crash: logged/0",
@@ -336,9 +326,8 @@ static void test_dropping_a_doubtful_write_affects_only_its_partition(void **sta
                      1);
 }
 
-static void test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller(void **state)
+TEST(test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller)
 {
-    (void)state;
     drop_doubtful_write(true, "before the crash: the metadata", "The metadata is among them");
 }
 
@@ -390,9 +379,8 @@ static void accept_tail_loss(struct scenario *s, unsigned node)
     assert_true(produce_one(s, "sole") > UINT32_MAX);
 }
 
-static void test_only_replica_with_missing_wal_file_waits_for_the_operator(void **state)
+TEST(test_only_replica_with_missing_wal_file_waits_for_the_operator)
 {
-    (void)state;
     struct scenario *s = start_filled();
     char path[CORRUPTION_PATH_MAX];
     unsigned node = fill_sole_replica(s);
@@ -410,9 +398,8 @@ static bool truncate_last_page(const char *path)
     return stat(path, &file) == 0 && truncate(path, file.st_size - 4096) == 0;
 }
 
-static void test_only_replica_with_unknown_end_of_wal_keeps_its_records(void **state)
+TEST(test_only_replica_with_unknown_end_of_wal_keeps_its_records)
 {
-    (void)state;
     struct scenario *s = start_filled();
     char path[CORRUPTION_PATH_MAX];
     unsigned node = fill_sole_replica(s);
@@ -438,9 +425,8 @@ static bool flip_third_value(const char *path)
     return corruption_flip(path, position);
 }
 
-static void test_only_replica_with_corrupt_wal_record_loses_only_that_record(void **state)
+TEST(test_only_replica_with_corrupt_wal_record_loses_only_that_record)
 {
-    (void)state;
     struct scenario *s = start_filled();
     char path[CORRUPTION_PATH_MAX];
     unsigned node = fill_sole_replica(s);
@@ -461,9 +447,8 @@ static void test_only_replica_with_corrupt_wal_record_loses_only_that_record(voi
     scenario_end(s);
 }
 
-static void test_only_replica_continues_if_wal_corruption_hits_another_replica(void **state)
+TEST(test_only_replica_continues_if_wal_corruption_hits_another_replica)
 {
-    (void)state;
     struct scenario *s = start_filled();
     char path[CORRUPTION_PATH_MAX];
     unsigned node = fill_sole_replica(s);
@@ -472,24 +457,4 @@ static void test_only_replica_continues_if_wal_corruption_hits_another_replica(v
     scenario_restart_node(s, node);
     assert_int_equal(produce_one(s, "sole"), SOLE_RECORDS);
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_verify_accepts_entries_that_only_the_wal_holds),
-        cmocka_unit_test(test_flipped_bit_in_wal_costs_one_replica),
-        cmocka_unit_test(test_truncated_wal_file_is_repaired),
-        cmocka_unit_test(test_missing_wal_file_is_repaired),
-        cmocka_unit_test(test_majority_with_wal_loss_is_repaired_from_the_last_copy),
-        cmocka_unit_test(test_wal_loss_on_all_nodes_waits_until_it_is_accepted),
-        cmocka_unit_test(test_last_frame_lost_on_all_nodes_waits_until_it_is_accepted),
-        cmocka_unit_test(test_dropping_a_doubtful_write_affects_only_its_partition),
-        cmocka_unit_test(test_dropping_a_doubtful_write_of_the_metadata_restores_the_controller),
-        cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_the_operator),
-        cmocka_unit_test(test_only_replica_with_unknown_end_of_wal_keeps_its_records),
-        cmocka_unit_test(test_only_replica_with_corrupt_wal_record_loses_only_that_record),
-        cmocka_unit_test(test_only_replica_continues_if_wal_corruption_hits_another_replica),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

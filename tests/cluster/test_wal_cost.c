@@ -1,13 +1,11 @@
 /* Counts the bytes that bulk traffic writes, and the syncs that keyed traffic needs. */
 #include "tests/cluster/support/disk_faults.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, TIMEOUT_MS = 120000 };
 
@@ -63,9 +61,8 @@ static bool segments_have_all_bytes(void *s)
     return scenario_metric(s, 0, "flotilla_log_written_bytes_total") >= NODES * BULK_BYTES;
 }
 
-static void test_bulk_batches_are_written_once(void **state)
+TEST(test_bulk_batches_are_written_once)
 {
-    (void)state;
     struct scenario *s = start(BULK_PARTITIONS, NULL, 0);
     produce_rounds(s, BULK_PARTITIONS, BULK_ROUNDS, BATCH_BYTES);
     wait_until(segments_have_all_bytes, s, TIMEOUT_MS, "all replicas have written the batches");
@@ -132,12 +129,11 @@ static bool checkpoints_are_complete(void *s)
     return true;
 }
 
-static void test_keyed_load_on_many_partitions_needs_few_syncs(void **state)
+TEST(test_keyed_load_on_many_partitions_needs_few_syncs)
 {
     /* The load almost fills the WAL once, so its size, and not time, causes the checkpoints. */
     static const char *const options[] = {"--wal-bytes=128MiB", "--wal-checkpoint=1h",
                                           "--memory-bytes=512MiB"};
-    (void)state;
     struct scenario *s = start(PARTITIONS, options, sizeof(options) / sizeof(options[0]));
     double before[NODES + 1];
     restart_with_sync_meter(s, SYNCS_PER_SECOND);
@@ -156,11 +152,10 @@ static void test_keyed_load_on_many_partitions_needs_few_syncs(void **state)
 }
 
 /* Three syncs for each new partition take 24 s, and a stop without progress is given 20 s. */
-static void test_stop_on_a_slow_disk_completes_all_checkpoints(void **state)
+TEST(test_stop_on_a_slow_disk_completes_all_checkpoints)
 {
     static const char *const options[] = {"--shutdown-timeout=0s", "--wal-checkpoint=1h", "--cores=1"};
     char path[CORRUPTION_PATH_MAX];
-    (void)state;
     struct scenario *s = start(1, options, sizeof(options) / sizeof(options[0]));
     restart_with_sync_meter(s, 50);
     s->topic = "new";
@@ -173,14 +168,4 @@ static void test_stop_on_a_slow_disk_completes_all_checkpoints(void **state)
     local_node_path(&s->cluster, 1, "data/wal", path, sizeof(path));
     assert_int_equal(rmdir(path), 0); /* It is empty. */
     scenario_end(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bulk_batches_are_written_once),
-        cmocka_unit_test(test_keyed_load_on_many_partitions_needs_few_syncs),
-        cmocka_unit_test(test_stop_on_a_slow_disk_completes_all_checkpoints),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

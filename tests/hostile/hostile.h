@@ -11,13 +11,11 @@
 #define HOSTILE_HOSTILE_H
 
 #include "tests/unit/support/access_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Her password is test_password(HOSTILE_USER). "With rights", she may do everything except alter the cluster
  * and use the names that begin with "bob". */

@@ -2,12 +2,8 @@
  * ONLY_TEST its test. The linker's --wrap injects the bugs, so a new rule needs no code for one. */
 #include "node/frontend/pulsar/subscriptions/consumer.h"
 #include "proto/management.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #define WRAPPED(function) __typeof__(function) __real_##function, __wrap_##function
 WRAPPED(management_merge);
@@ -22,7 +18,6 @@ __attribute__((constructor)) static void read_environment(void)
     const char *name = getenv("SABOTAGE");
     if (name != NULL && !rules_parse(name, &ignored_rules))
         selected = name;
-    cmocka_set_test_filter(getenv("ONLY_TEST"));
 }
 
 /* Every object gets its rules here. */

@@ -16,13 +16,11 @@
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The indexes of the nodes. */
 enum {

@@ -148,9 +148,8 @@ static void check_nodes(struct scenario *s)
     }
 }
 
-static void test_changing_cores_and_nodes_loses_nothing(void **state)
+TEST(test_changing_cores_and_nodes_loses_nothing)
 {
-    (void)state;
     static const struct {
         const char *name;
         void (*run)(struct scenario *s);
@@ -190,6 +189,5 @@ static void test_changing_cores_and_nodes_loses_nothing(void **state)
 int main(int argc, char **argv)
 {
     is_slow = argc > 1 && strcmp(argv[1], "--slow") == 0;
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_changing_cores_and_nodes_loses_nothing)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(1, argv);
 }

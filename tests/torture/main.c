@@ -241,9 +241,8 @@ static void begin(struct torture *t)
     clients_start(t, &o);
 }
 
-static void test_cluster_loses_no_record_under_random_faults(void **state)
+TEST(test_cluster_loses_no_record_under_random_faults)
 {
-    (void)state;
     /* Static, because threads still use them after a failed assertion. */
     static struct torture t;
     static struct queues queues;
@@ -303,6 +302,5 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: torture [--java CLASSPATH] [--open] [--cores N] MINUTES [SEED]\n");
         return 2;
     }
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_cluster_loses_no_record_under_random_faults)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(1, argv);
 }

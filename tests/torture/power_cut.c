@@ -156,9 +156,8 @@ static void cut_and_restart(struct torture *t, bool with_slow_syncs)
     scenario_restart_node(s, last);
 }
 
-static void test_power_cuts_lose_nothing(void **state)
+TEST(test_power_cuts_lose_nothing)
 {
-    (void)state;
     /* Static, because threads still use them after a failed assertion. */
     static struct torture t;
     static struct queues queues;
@@ -185,9 +184,8 @@ static void test_power_cuts_lose_nothing(void **state)
 }
 
 /* This is the control. It shows that a cut loses what was not synced, and that the audit detects the loss. */
-static void test_power_cut_without_syncs_loses_records(void **state)
+TEST(test_power_cut_without_syncs_loses_records)
 {
-    (void)state;
     struct scenario *s = scenario_start_with(&options);
     scenario_wait_acknowledged(s, RATE);
     scenario_break_disk(s, "unsynced", "/data/");
@@ -205,14 +203,12 @@ static void test_power_cut_without_syncs_loses_records(void **state)
     scenario_end(s);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const char *obstacle = find_obstacle();
     if (obstacle != NULL) {
         printf("skipped: a power cut needs %s\n", obstacle);
         return EXIT_SKIPPED;
     }
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_power_cuts_lose_nothing),
-                                       cmocka_unit_test(test_power_cut_without_syncs_loses_records)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -26,9 +26,8 @@ static void lose_remove_and_add(struct scenario *s, unsigned node)
     scenario_add_node(s, NULL, 0);
 }
 
-static void test_replacing_every_node_loses_nothing(void **state)
+TEST(test_replacing_every_node_loses_nothing)
 {
-    (void)state;
     static void (*const ways[NODES])(struct scenario *, unsigned) = {add_and_decommission, lose_and_replace,
                                                                      lose_remove_and_add};
     /* Static, because threads still use them after a failed assertion. */
@@ -51,10 +50,4 @@ static void test_replacing_every_node_loses_nothing(void **state)
     queues_verify(&queues);
     clients_verify(&t);
     scenario_end(t.scenario);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_replacing_every_node_loses_nothing)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -359,9 +359,8 @@ static void start(void)
     wait_following(late_standby);
 }
 
-static void test_rolling_upgrade_loses_and_repeats_nothing(void **state)
+TEST(test_rolling_upgrade_loses_and_repeats_nothing)
 {
-    (void)state;
     start();
     run_step("BEFORE", change_nothing);
     run_step("STANDBY", upgrade_standby);
@@ -391,6 +390,5 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: rolling_upgrade [--java CLASSPATH]\n");
         return 2;
     }
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade_loses_and_repeats_nothing)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(1, argv);
 }

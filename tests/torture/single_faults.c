@@ -139,9 +139,8 @@ static void run_phase(enum phase phase)
     phases[phase].set(node, false);
 }
 
-static void test_no_single_fault_pauses_a_client_for_long(void **state)
+TEST(test_no_single_fault_pauses_a_client_for_long)
 {
-    (void)state;
     start();
     for (enum phase phase = 0; phase < PHASES; phase++) {
         if (t.has_hosts || !phases[phase].needs_hosts) {
@@ -176,6 +175,5 @@ int main(int argc, char **argv)
             return 2;
         }
     }
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_no_single_fault_pauses_a_client_for_long)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(1, argv);
 }

@@ -8,10 +8,7 @@
 #include "tests/torture/kafka_client.h"
 #include "tests/torture/monitor.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,

@@ -19,7 +19,7 @@ function(unit_tests layer)
     add_executable(${target} ${directory}/${program} ${helpers})
     target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR})
     target_compile_definitions(${target} PRIVATE GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
-    target_link_libraries(${target} PRIVATE ${ARGN} ${CMOCKA_LIBRARY})
+    target_link_libraries(${target} PRIVATE ${ARGN} c_test)
     target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
     file(STRINGS ${directory}/${program} simulated
          REGEX "tests/sim/env/env_sim.h|helper_simulated.h|helper_nodes.h|remote/readers.h|archive/.*/fixture.h|_kill_node|sim_host_(kill|crash)|(cluster_kill| crash|nemesis_init)\\(")
@@ -84,7 +84,7 @@ list(FILTER SUPPORT_SOURCES EXCLUDE REGEX "/certificates\\.c$")
 add_library(test_support STATIC ${SUPPORT_SOURCES})
 set_source_files_properties(support/permissions/rights.c PROPERTIES
                             COMPILE_DEFINITIONS PERMISSIONS_PAGE="${CMAKE_SOURCE_DIR}/docs/reference/permissions.md")
-target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA_LIBRARY})
+target_link_libraries(test_support PUBLIC app sim_env test_certificates c_test)
 foreach(layer net config bucket remote archive session service monitor frontend app)
   unit_tests(${layer} test_support)
 endforeach()

@@ -81,12 +81,11 @@ static void fake_resolver_release(unsigned lookups)
 
 /* cmocka group set-up function. The black hole is a listener with a full backlog, so the kernel drops further
  * SYNs. */
-static int fake_resolver_set_up(void **state)
+static int fake_resolver_set_up(void **)
 {
     struct sockaddr_in address = fake_loopback(0);
     socklen_t size = sizeof(address);
     int listener = fake_resolver.sockets[0] = socket(AF_INET, SOCK_STREAM, 0);
-    (void)state;
     if (bind(listener, (struct sockaddr *)&address, size) != 0 || listen(listener, 0) != 0 ||
         getsockname(listener, (struct sockaddr *)&address, &size) != 0)
         return -1;
@@ -98,9 +97,8 @@ static int fake_resolver_set_up(void **state)
     return sem_init(&fake_resolver.released, 0, 0);
 }
 
-static int fake_resolver_tear_down(void **state)
+static int fake_resolver_tear_down(void **)
 {
-    (void)state;
     for (unsigned i = 0; i <= BLACK_HOLE_FILLERS; i++)
         close(fake_resolver.sockets[i]);
     return 0;

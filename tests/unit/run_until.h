@@ -3,12 +3,9 @@
 #define TESTS_UNIT_RUN_UNTIL_H
 
 #include "node/env/env.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MS UINT64_C(1000000)
 

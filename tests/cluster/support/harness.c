@@ -6,21 +6,12 @@
 #include "tests/cluster/support/scrape.h"
 #include "tests/cluster/support/users.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
-__attribute__((constructor)) static void choose_tests(void)
-{
-    const char *only = getenv("ONLY_TEST");
-    if (only != NULL)
-        cmocka_set_test_filter(only);
-}
+#include "tests/runner/c_test.h"
 
 static const char *const readers[] = {"email", "inventory"};
 

@@ -3,12 +3,11 @@
 #include "client/cli/util/operation.h"
 
 #include <poll.h>
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TIMEOUT_MS = 180000, PROGRESS_INTERVAL_MS = TIMEOUT_MS / 2 };
 

@@ -10,12 +10,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/certificates.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, WAIT_MAX_MS = 30000, RATE = 1000 };
 
@@ -93,6 +91,8 @@ static int set_up_secure(void **state)
 {
     return open_cluster(state, secure);
 }
+
+TEST_FIXTURE(set_up_secure, local_nodes_tear_down);
 
 static int set_up_open(void **state)
 {
@@ -201,9 +201,8 @@ static void ignore_user(void *data, const struct user_view *user)
 /* ---- changes ---- */
 
 /* The controller is cut off after it has replicated the command, but before it responds. */
-static void test_user_creation_succeeds_when_controller_fails_before_responding(void **state)
+TEST(test_user_creation_succeeds_when_controller_fails_before_responding)
 {
-    (void)state;
     unsigned controller = cluster_controller(cluster.nodes[0]->cluster) - 1, asker = (controller + 1) % NODES,
              third = (controller + 2) % NODES;
     struct call c;
@@ -220,9 +219,8 @@ static void test_user_creation_succeeds_when_controller_fails_before_responding(
     sim_heal_all(cluster.sim);
 }
 
-static void test_invalid_credentials_are_rejected(void **state)
+TEST(test_invalid_credentials_are_rejected)
 {
-    (void)state;
     struct call c;
     struct credential_change changes[] = {password(4095), password(16385), password(4096), password(4096)};
     changes[2].salt_size = SCRAM_SALT_MAX + 1;
@@ -242,9 +240,8 @@ static void test_invalid_credentials_are_rejected(void **state)
     assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_users"), 1);
 }
 
-static void test_one_super_user_remains_when_two_nodes_delete_both(void **state)
+TEST(test_one_super_user_remains_when_two_nodes_delete_both)
 {
-    (void)state;
     struct call first, second;
     assert_int_equal(delete_user(0, "admin"), ERR_INVALID_ARGUMENT);
     assert_int_equal(create_user(0, "root"), 0);
@@ -258,9 +255,8 @@ static void test_one_super_user_remains_when_two_nodes_delete_both(void **state)
 }
 
 /* `flotilla init` configures a client CA, but makes no certificate a super user. */
-static void test_last_super_user_remains_when_certificates_or_tokens_are_accepted(void **state)
+TEST(test_last_super_user_remains_when_certificates_or_tokens_are_accepted)
 {
-    (void)state;
     struct security_config *security = &cluster.nodes[0]->config.security;
     struct call c;
     strcpy(security->tls_client_ca_file, "ca.crt");
@@ -274,7 +270,7 @@ static void test_last_super_user_remains_when_certificates_or_tokens_are_accepte
 }
 
 /* The author of such a rule would rely on a restriction that does not exist. */
-static void test_rule_that_can_match_nothing_is_rejected(void **state)
+TEST(test_rule_that_can_match_nothing_is_rejected)
 {
     static const struct {
         enum acl_pattern pattern;
@@ -288,7 +284,6 @@ static void test_rule_that_can_match_nothing_is_rejected(void **state)
                  {ACL_PREFIXED, "..", 0}};
     struct acl rules[] = {read_orders, read_orders};
     struct call c;
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         rules[1].pattern = cases[i].pattern;
         rules[1].name = cases[i].name;
@@ -296,9 +291,8 @@ static void test_rule_that_can_match_nothing_is_rejected(void **state)
     }
 }
 
-static void test_acl_changes_beyond_request_limit_are_rejected(void **state)
+TEST(test_acl_changes_beyond_request_limit_are_rejected)
 {
-    (void)state;
     static struct acl rules[ACLS_PER_CHANGE_MAX + 1];
     static char names[ACLS_PER_CHANGE_MAX + 1][8];
     struct call c;
@@ -320,9 +314,8 @@ static void test_acl_changes_beyond_request_limit_are_rejected(void **state)
     assert_int_equal(local_nodes_metric(&cluster, 1, "flotilla_acls"), 1);
 }
 
-static void test_calls_need_their_right_on_the_cluster(void **state)
+TEST(test_calls_need_their_right_on_the_cluster)
 {
-    (void)state;
     struct call c;
     const struct quota_entity entity = {.user_scope = QUOTA_DEFAULT};
     struct acl right = {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:bob", "*", ACL_DESCRIBE, ACL_ALLOW};
@@ -345,9 +338,8 @@ static void test_calls_need_their_right_on_the_cluster(void **state)
 }
 
 /* Lesson: the record of a change of credentials must not contain the credentials. */
-static void test_changes_are_audited_without_secrets_after_session_has_ended(void **state)
+TEST(test_changes_are_audited_without_secrets_after_session_has_ended)
 {
-    (void)state;
     struct call c;
     assert_int_equal(create_user(0, "alice"), 0);
     assert_int_equal(delete_user(0, "carol"), ERR_NOT_FOUND);
@@ -420,15 +412,13 @@ static void restart_after_revocation(bool has_new_disk)
     access_remove_observer(&watcher.observer);
 }
 
-static void test_restarted_node_is_not_ready_until_it_has_applied_revocation(void **state)
+TEST(test_restarted_node_is_not_ready_until_it_has_applied_revocation)
 {
-    (void)state;
     restart_after_revocation(false);
 }
 
-static void test_wiped_node_is_not_ready_until_it_has_applied_revocation(void **state)
+TEST(test_wiped_node_is_not_ready_until_it_has_applied_revocation)
 {
-    (void)state;
     restart_after_revocation(true);
 }
 
@@ -438,9 +428,8 @@ static bool alice_may_read(unsigned index)
     return authorize_permits(&alice, ACL_READ, ACL_TOPIC, "orders");
 }
 
-static void test_restarted_node_denies_revoked_right_when_it_reaches_only_deposed_controller(void **state)
+TEST(test_restarted_node_denies_revoked_right_when_it_reaches_only_deposed_controller)
 {
-    (void)state;
     struct call c;
     assert_int_equal(create_acls(prepare(&c, 0, "admin"), &read_orders, 1), 0);
     AWAIT(is_settled());
@@ -467,9 +456,8 @@ static void test_restarted_node_denies_revoked_right_when_it_reaches_only_depose
 
 /* ---- initial users ---- */
 
-static void test_new_cluster_is_not_ready_before_initial_users_exist(void **state)
+TEST(test_new_cluster_is_not_ready_before_initial_users_exist)
 {
-    (void)state;
     for (unsigned i = 0; i < NODES; i++) {
         local_nodes_stop_node(&cluster, i, false);
         strcat(cluster.configs[i].data_dir, "-new");
@@ -482,9 +470,8 @@ static void test_new_cluster_is_not_ready_before_initial_users_exist(void **stat
     assert_non_null(metadata_salt_secret(metadata_of(0)));
 }
 
-static void test_restart_seeds_new_name_but_not_deleted_user(void **state)
+TEST(test_restart_seeds_new_name_but_not_deleted_user)
 {
-    (void)state;
     assert_int_equal(create_user(0, "root"), 0);
     assert_int_equal(delete_user(0, "admin"), 0);
     write_users(1, "admin " VERIFIER "\nroot " VERIFIER "\n  the rescuer\t" VERIFIER);
@@ -495,9 +482,8 @@ static void test_restart_seeds_new_name_but_not_deleted_user(void **state)
     assert_non_null(metadata_user(metadata_of(0), "the rescuer"));
 }
 
-static void test_open_cluster_is_seeded_when_one_node_gets_file(void **state)
+TEST_WITH(test_open_cluster_is_seeded_when_one_node_gets_file, set_up_open, local_nodes_tear_down)
 {
-    (void)state;
     assert_int_equal(create_user(1, "alice"), ERR_SECURITY_DISABLED);
     secure(&cluster.configs[1]);
     restart(1);
@@ -505,9 +491,8 @@ static void test_open_cluster_is_seeded_when_one_node_gets_file(void **state)
 }
 
 /* Lesson: an error about a file of credentials must not quote the file. */
-static void test_invalid_file_stops_start_without_revealing_content(void **state)
+TEST(test_invalid_file_stops_start_without_revealing_content)
 {
-    (void)state;
     static const struct {
         const char *text, *reason;
     } cases[] = {
@@ -538,9 +523,8 @@ static uint32_t charge(const char *user, const char *client_id, uint64_t bytes)
     return session_charge(&session, QUOTA_PRODUCE, bytes);
 }
 
-static void test_quota_change_applies_to_open_session_and_overrides_setting(void **state)
+TEST_WITH(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open, local_nodes_tear_down)
 {
-    (void)state;
     struct call c;
     const struct quota_entity alice = {.user_scope = QUOTA_NAMED, .user = "alice"};
     const struct session session = session_of(0, "alice");
@@ -554,9 +538,8 @@ static void test_quota_change_applies_to_open_session_and_overrides_setting(void
     assert_int_equal(session_charge(&session, QUOTA_PRODUCE, 4 * RATE), 1000);
 }
 
-static void test_user_keeps_debt_after_changing_and_flooding_client_ids(void **state)
+TEST_WITH(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open, local_nodes_tear_down)
 {
-    (void)state;
     struct call c;
     sim_run_for(cluster.sim, NS_PER_S);
     assert_int_equal(set_quota(prepare(&c, 0, "admin"),
@@ -571,22 +554,20 @@ static void test_user_keeps_debt_after_changing_and_flooding_client_ids(void **s
     assert_int_equal(charge("alice", "second", RATE), 3000);
 }
 
-static void test_quota_with_misleading_name_can_be_removed_but_not_set(void **state)
+TEST_WITH(test_quota_with_misleading_name_can_be_removed_but_not_set, set_up_open, local_nodes_tear_down)
 {
     static const struct quota_entity entities[] = {{QUOTA_NAMED, QUOTA_UNUSED, "*", NULL},
                                                    {QUOTA_NAMED, QUOTA_UNUSED, "User:alice", NULL},
                                                    {QUOTA_UNUSED, QUOTA_NAMED, NULL, "*"}};
     struct call c;
-    (void)state;
     for (size_t i = 0; i < sizeof(entities) / sizeof(entities[0]); i++) {
         assert_int_equal(set_quota(prepare(&c, 0, "admin"), entities[i], RATE), ERR_INVALID_ARGUMENT);
         assert_int_equal(set_quota(prepare(&c, 0, "admin"), entities[i], 0), 0);
     }
 }
 
-static void test_default_quota_gives_each_user_and_client_id_its_own_budget(void **state)
+TEST_WITH(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open, local_nodes_tear_down)
 {
-    (void)state;
     struct call c;
     sim_run_for(cluster.sim, NS_PER_S);
     assert_int_equal(set_quota(prepare(&c, 0, "admin"),
@@ -596,32 +577,4 @@ static void test_default_quota_gives_each_user_and_client_id_its_own_budget(void
     assert_int_equal(charge("ab", "c", RATE), 0);
     assert_int_equal(charge("a", "c", RATE), 0);
     assert_int_equal(charge("a", "bc", RATE), 2000);
-}
-
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_user_creation_succeeds_when_controller_fails_before_responding, set_up_secure),
-        TEST(test_invalid_credentials_are_rejected, set_up_secure),
-        TEST(test_one_super_user_remains_when_two_nodes_delete_both, set_up_secure),
-        TEST(test_last_super_user_remains_when_certificates_or_tokens_are_accepted, set_up_secure),
-        TEST(test_rule_that_can_match_nothing_is_rejected, set_up_secure),
-        TEST(test_acl_changes_beyond_request_limit_are_rejected, set_up_secure),
-        TEST(test_calls_need_their_right_on_the_cluster, set_up_secure),
-        TEST(test_changes_are_audited_without_secrets_after_session_has_ended, set_up_secure),
-        TEST(test_restarted_node_is_not_ready_until_it_has_applied_revocation, set_up_secure),
-        TEST(test_wiped_node_is_not_ready_until_it_has_applied_revocation, set_up_secure),
-        TEST(test_restarted_node_denies_revoked_right_when_it_reaches_only_deposed_controller, set_up_secure),
-        TEST(test_new_cluster_is_not_ready_before_initial_users_exist, set_up_secure),
-        TEST(test_restart_seeds_new_name_but_not_deleted_user, set_up_secure),
-        TEST(test_open_cluster_is_seeded_when_one_node_gets_file, set_up_open),
-        TEST(test_invalid_file_stops_start_without_revealing_content, set_up_secure),
-        TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
-        TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
-        TEST(test_quota_with_misleading_name_can_be_removed_but_not_set, set_up_open),
-        TEST(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

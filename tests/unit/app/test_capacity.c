@@ -7,12 +7,10 @@
 #include "tests/built_protocols.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, CAPACITY = 10, LOCK_JOURNAL_AND_WAL = 6 };
 
@@ -109,9 +107,8 @@ static uint64_t budget_total(const struct file_budget *b)
            b->client_connections + b->overflow_connections + b->admin_connections + b->segment_files;
 }
 
-static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
+TEST(test_descriptor_budget_never_exceeds_open_file_limit)
 {
-    (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
     config.max_connections = 10000;
@@ -126,9 +123,8 @@ static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
     }
 }
 
-static void test_descriptor_budget_leaves_files_for_nodes_that_join_later(void **state)
+TEST(test_descriptor_budget_leaves_files_for_nodes_that_join_later)
 {
-    (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
     config.max_connections = 10000;
@@ -138,9 +134,8 @@ static void test_descriptor_budget_leaves_files_for_nodes_that_join_later(void *
                 config.file_limit);
 }
 
-static void test_descriptor_budget_accounts_for_every_listener(void **state)
+TEST(test_descriptor_budget_accounts_for_every_listener)
 {
-    (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
     config.max_connections = 10000;
@@ -159,9 +154,8 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
 }
 
 #if HAS_SQS
-static void test_descriptor_budget_with_sqs_keeps_other_connections(void **state)
+TEST(test_descriptor_budget_with_sqs_keeps_other_connections)
 {
-    (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
     config.max_connections = 10000;
@@ -182,9 +176,8 @@ static void test_descriptor_budget_with_sqs_keeps_other_connections(void **state
 }
 #endif
 
-static void test_descriptor_budget_accounts_for_every_flush_thread(void **state)
+TEST(test_descriptor_budget_accounts_for_every_flush_thread)
 {
-    (void)state;
     struct node_config config;
     config_defaults(&config, &built_protocols);
     config.max_connections = 10000;
@@ -199,9 +192,9 @@ static void test_descriptor_budget_accounts_for_every_flush_thread(void **state)
 
 /* ---- replicas ---- */
 
-static void test_new_partitions_are_rejected_beyond_capacity_of_smallest_node(void **state)
+TEST_WITH(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node, set_up_limited_replicas,
+          tear_down)
 {
-    (void)state;
     assert_int_equal(create("t", CAPACITY + 1, 3), ERR_INVALID_PARTITIONS);
     assert_non_null(strstr(client.message, "only 10 do: node 3 holds 2 of at most 12 replicas"));
     assert_int_equal(create("t", CAPACITY - 1, 3), 0);
@@ -214,9 +207,8 @@ static void test_new_partitions_are_rejected_beyond_capacity_of_smallest_node(vo
     assert_int_equal(create("more", CAPACITY, 3), 0);
 }
 
-static void test_concurrent_topic_creations_do_not_exceed_replica_capacity(void **state)
+TEST_WITH(test_concurrent_topic_creations_do_not_exceed_replica_capacity, set_up_limited_replicas, tear_down)
 {
-    (void)state;
     uint64_t correlations[3 * CAPACITY];
     unsigned created = 0;
     for (unsigned i = 0; i < 3 * CAPACITY; i++) {
@@ -271,9 +263,9 @@ static int16_t kafka_auto_create(struct kafka_client *k)
     return response.topics.items[0].error_code;
 }
 
-static void test_kafka_validate_only_and_auto_creation_respect_replica_capacity(void **state)
+TEST_WITH(test_kafka_validate_only_and_auto_creation_respect_replica_capacity, set_up_limited_replicas,
+          tear_down)
 {
-    (void)state;
     struct kafka_client k;
     kafka_client_open(&k, cluster.env, node_kafka_port(cluster.nodes[0]));
     assert_int_equal(create("t", CAPACITY - 1, 3), 0);
@@ -300,9 +292,8 @@ static int produce_at_leader(const char *topic, const uint8_t id[16], uint32_t p
     return error;
 }
 
-static void test_node_with_more_replicas_than_descriptors_serves_all_of_them(void **state)
+TEST_WITH(test_node_with_more_replicas_than_descriptors_serves_all_of_them, set_up_unlimited, tear_down)
 {
-    (void)state;
     uint8_t id[16];
     create_topic(&client, "t", FILE_LIMIT_MIN, 3, id);
     for (uint32_t partition = 0; partition < FILE_LIMIT_MIN; partition++)
@@ -328,9 +319,8 @@ static void test_node_with_more_replicas_than_descriptors_serves_all_of_them(voi
 
 /* ---- other users of descriptors ---- */
 
-static void test_segment_reads_leave_no_descriptors_open(void **state)
+TEST_WITH(test_segment_reads_leave_no_descriptors_open, set_up_limited_connections, tear_down)
 {
-    (void)state;
     uint8_t id[16];
     create_topic(&client, "t", 1, 1, id);
     assert_int_equal(produce(&client, id, 0, "r", 10, -1, NULL), 0);
@@ -356,9 +346,8 @@ static void send_hello(struct client *c, const char *client_id, uint64_t *correl
     *correlation = client_send(c, FRAME_HELLO, &hello.base, NULL, 0);
 }
 
-static void test_connection_flood_leaves_slots_for_administration(void **state)
+TEST_WITH(test_connection_flood_leaves_slots_for_administration, set_up_limited_connections, tear_down)
 {
-    (void)state;
     static struct client flood[2 * FILE_LIMIT_MIN], admins[FILE_LIMIT_MIN];
     const struct node *n = cluster.nodes[0];
     struct client rejected;
@@ -386,30 +375,4 @@ static void test_connection_flood_leaves_slots_for_administration(void **state)
     }
     for (unsigned i = 0; i < 2 * FILE_LIMIT_MIN; i++)
         client_close(&flood[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_descriptor_budget_leaves_files_for_nodes_that_join_later),
-        cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
-#if HAS_SQS
-        cmocka_unit_test(test_descriptor_budget_with_sqs_keeps_other_connections),
-#endif
-        cmocka_unit_test(test_descriptor_budget_accounts_for_every_flush_thread),
-        cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
-        cmocka_unit_test_setup_teardown(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node,
-                                        set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(test_concurrent_topic_creations_do_not_exceed_replica_capacity,
-                                        set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(test_kafka_validate_only_and_auto_creation_respect_replica_capacity,
-                                        set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(test_node_with_more_replicas_than_descriptors_serves_all_of_them,
-                                        set_up_unlimited, tear_down),
-        cmocka_unit_test_setup_teardown(test_segment_reads_leave_no_descriptors_open,
-                                        set_up_limited_connections, tear_down),
-        cmocka_unit_test_setup_teardown(test_connection_flood_leaves_slots_for_administration,
-                                        set_up_limited_connections, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,11 +9,9 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RETENTION_MS = 30000, SEVERAL_CHECKS_MS = 3000, WAIT_MS = 2 * RETENTION_MS };
 
@@ -172,6 +170,8 @@ static int tear_down(void **state)
     return local_nodes_tear_down(state);
 }
 
+TEST_FIXTURE(NULL, tear_down);
+
 static bool all_is_deleted(void *data)
 {
     (void)data;
@@ -205,9 +205,8 @@ static void assert_deleted_on_time_with_correct_clock(void)
     run_until(cluster.env, all_is_deleted, NULL, WAIT_MS);
 }
 
-static void test_node_deletes_nothing_when_its_clock_is_ahead(void **state)
+TEST_WITH(test_node_deletes_nothing_when_its_clock_is_ahead, set_up_three, tear_down)
 {
-    (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     set_clock_error(days_ms);
     assert_kept_and_reported();
@@ -216,9 +215,12 @@ static void test_node_deletes_nothing_when_its_clock_is_ahead(void **state)
     assert_deleted_on_time_with_correct_clock();
 }
 
-static void test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind(void **state)
+TEST_CASE("test_node_deletes_nothing_when_its_clock_is_ahead on one node",
+          test_node_deletes_nothing_when_its_clock_is_ahead, set_up_one, tear_down, NULL);
+
+TEST_WITH(test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_three,
+          tear_down)
 {
-    (void)state;
     int64_t append_time_ms;
     set_clock_error(-days_ms);
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
@@ -230,9 +232,12 @@ static void test_node_accepts_records_and_stores_correct_times_when_its_clock_is
     assert_deleted_on_time_with_correct_clock();
 }
 
-static void test_node_deletes_nothing_when_it_starts_with_clock_ahead(void **state)
+TEST_CASE("test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind on one node",
+          test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_one, tear_down,
+          NULL);
+
+TEST_WITH(test_node_deletes_nothing_when_it_starts_with_clock_ahead, set_up_three, tear_down)
 {
-    (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     client_close(&client);
     for (unsigned i = 0; i < cluster.count; i++)
@@ -248,9 +253,8 @@ static void test_node_deletes_nothing_when_it_starts_with_clock_ahead(void **sta
     run_until(cluster.env, all_is_deleted, NULL, WAIT_MS);
 }
 
-static void test_nothing_is_deleted_when_all_clocks_jump_ahead(void **state)
+TEST_WITH(test_nothing_is_deleted_when_all_clocks_jump_ahead, set_up_three, tear_down)
 {
-    (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
     set_clock_error(days_ms);
     for (unsigned i = 1; i < cluster.count; i++)
@@ -330,7 +334,7 @@ static void start_first(unsigned nodes)
     local_nodes_connect(&cluster, 0, &client);
 }
 
-static void test_queues_keep_time_when_one_clock_steps(void **state)
+TEST(test_queues_keep_time_when_one_clock_steps)
 {
     static const int64_t errors_ms[] = {3000, -3000, 10000, -2 * HOUR_MS, 2 * HOUR_MS};
     open_queues(state, 3);
@@ -341,7 +345,7 @@ static void test_queues_keep_time_when_one_clock_steps(void **state)
     }
 }
 
-static void test_queues_keep_time_when_all_restart_in_doubt(void **state)
+TEST(test_queues_keep_time_when_all_restart_in_doubt)
 {
     static const int64_t errors_ms[] = {2 * HOUR_MS, -2 * HOUR_MS, -20000};
     open_queues(state, 3);
@@ -359,7 +363,7 @@ static void test_queues_keep_time_when_all_restart_in_doubt(void **state)
 
 /* The clocks advance without the uptimes, as in a reboot, so no node has measured the outage. Node 1's clock
  * shows half of it, and only node 3 can outvote that. */
-static void test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_clock(void **state)
+TEST(test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_clock)
 {
     enum { STAGGER_MS = 20000, OUTAGE_MS = HOUR_MS - 60000 };
     open_queues(state, 3);
@@ -379,7 +383,7 @@ static void test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_cloc
     assert_int_equal(count_each("ready"), 1);
 }
 
-static void test_new_cores_ignore_the_wrong_clock_of_their_host(void **state)
+TEST(test_new_cores_ignore_the_wrong_clock_of_their_host)
 {
     open_queues(state, 3);
     for (unsigned cores = 2; cores <= 3; cores++) {
@@ -398,7 +402,7 @@ static void test_new_cores_ignore_the_wrong_clock_of_their_host(void **state)
     }
 }
 
-static void test_queues_keep_time_when_the_only_clock_is_corrected(void **state)
+TEST(test_queues_keep_time_when_the_only_clock_is_corrected)
 {
     open_queues(state, 1);
     for (int64_t step_ms = 2 * HOUR_MS; step_ms >= -2 * HOUR_MS; step_ms -= 4 * HOUR_MS) {
@@ -432,7 +436,7 @@ static void step_majority(int64_t step_ms)
         assert_in_range(cluster_time_lead_ms(cluster.nodes[i]->cluster) + error_ms + 1000, 0, 2000);
 }
 
-static void test_queues_keep_time_when_most_clocks_step(void **state)
+TEST(test_queues_keep_time_when_most_clocks_step)
 {
     open_queues(state, 3);
     for (int64_t ms = 2 * HOUR_MS; ms >= -2 * HOUR_MS; ms -= 4 * HOUR_MS) {
@@ -447,7 +451,7 @@ static void test_queues_keep_time_when_most_clocks_step(void **state)
     }
 }
 
-static void test_expiry_times_follow_the_majority_of_clocks(void **state)
+TEST(test_expiry_times_follow_the_majority_of_clocks)
 {
     open_queues(state, 3);
     for (int64_t ms = 2 * HOUR_MS; ms >= -2 * HOUR_MS; ms -= 4 * HOUR_MS) {
@@ -464,7 +468,7 @@ static void test_expiry_times_follow_the_majority_of_clocks(void **state)
 }
 
 /* A batch is stored as its producer has encoded it, and does not pass the router of the queues. */
-static void test_due_times_of_a_producer_follow_the_majority_of_clocks(void **state)
+TEST(test_due_times_of_a_producer_follow_the_majority_of_clocks)
 {
     open_cluster(3);
     *state = &cluster;
@@ -540,7 +544,7 @@ static void assert_records_age_on_time(int64_t step_ms)
     assert_readable(0);
 }
 
-static void test_append_times_age_by_the_cluster_time(void **state)
+TEST(test_append_times_age_by_the_cluster_time)
 {
     open_aging_topics(state, "LogAppendTime");
     assert_records_age_on_time(2 * HOUR_MS);
@@ -548,7 +552,7 @@ static void test_append_times_age_by_the_cluster_time(void **state)
     assert_records_age_on_time(0);
 }
 
-static void test_producers_times_age_by_the_earlier_time(void **state)
+TEST(test_producers_times_age_by_the_earlier_time)
 {
     open_aging_topics(state, "CreateTime");
     assert_records_age_on_time(2 * HOUR_MS);
@@ -579,7 +583,7 @@ static void produce_to_each(void)
         CALL("produceRecord", "{'topic': '%s', 'value': 'v'}", aging_topics[i]);
 }
 
-static void test_append_times_follow_the_majority_of_clocks(void **state)
+TEST(test_append_times_follow_the_majority_of_clocks)
 {
     open_aging_topics(state, "LogAppendTime");
     const int64_t before_ms = true_time_ms();
@@ -595,7 +599,7 @@ static void test_append_times_follow_the_majority_of_clocks(void **state)
     assert_readable(3);
 }
 
-static void test_queues_show_wall_times_after_a_step(void **state)
+TEST(test_queues_show_wall_times_after_a_step)
 {
     open_queues(state, 3);
     const int64_t before_ms = true_time_ms();
@@ -615,7 +619,7 @@ static void test_queues_show_wall_times_after_a_step(void **state)
     json_decref(page);
 }
 
-static void test_records_from_before_a_step_outlast_a_restart(void **state)
+TEST(test_records_from_before_a_step_outlast_a_restart)
 {
     open_queues(state, 3);
     CALL("putQueue", "{'queue': 'kept', 'settings': {'ttl': '1h', 'dead-letter': 'drop'}}");
@@ -639,39 +643,4 @@ static void test_records_from_before_a_step_outlast_a_restart(void **state)
         assert_in_range(cluster_wall_ms(cluster.nodes[i]->cluster) - true_time_ms(), 8 * HOUR_MS - 1000,
                         8 * HOUR_MS + 1000);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_its_clock_is_ahead, set_up_three,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_its_clock_is_ahead, set_up_one,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_three,
-            tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_one,
-            tear_down),
-        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_it_starts_with_clock_ahead,
-                                        set_up_three, tear_down),
-        cmocka_unit_test_setup_teardown(test_nothing_is_deleted_when_all_clocks_jump_ahead, set_up_three,
-                                        tear_down),
-        cmocka_unit_test_teardown(test_queues_keep_time_when_one_clock_steps, tear_down),
-        cmocka_unit_test_teardown(test_queues_keep_time_when_all_restart_in_doubt, tear_down),
-        cmocka_unit_test_teardown(test_delay_ends_on_time_after_a_staggered_reboot_with_one_wrong_clock,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_new_cores_ignore_the_wrong_clock_of_their_host, tear_down),
-        cmocka_unit_test_teardown(test_queues_keep_time_when_the_only_clock_is_corrected, tear_down),
-        cmocka_unit_test_teardown(test_queues_keep_time_when_most_clocks_step, tear_down),
-        cmocka_unit_test_teardown(test_expiry_times_follow_the_majority_of_clocks, tear_down),
-        cmocka_unit_test_teardown(test_due_times_of_a_producer_follow_the_majority_of_clocks, tear_down),
-        cmocka_unit_test_teardown(test_append_times_age_by_the_cluster_time, tear_down),
-        cmocka_unit_test_teardown(test_producers_times_age_by_the_earlier_time, tear_down),
-        cmocka_unit_test_teardown(test_append_times_follow_the_majority_of_clocks, tear_down),
-        cmocka_unit_test_teardown(test_queues_show_wall_times_after_a_step, tear_down),
-        cmocka_unit_test_teardown(test_records_from_before_a_step_outlast_a_restart, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

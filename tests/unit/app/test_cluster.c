@@ -2,11 +2,9 @@
  * failure. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, WAIT_MS = 30000 };
 
@@ -18,6 +16,8 @@ static int setup(void **state)
     local_nodes_open(&cluster, NODES, NULL);
     return 0;
 }
+
+GROUP_FIXTURE(setup, local_nodes_tear_down);
 
 static void connect_to(struct client *c, uint32_t node)
 {
@@ -45,9 +45,8 @@ static bool knows_all_nodes(void *data)
     return knows;
 }
 
-static void test_all_nodes_report_same_members_and_cluster_id(void **state)
+TEST(test_all_nodes_report_same_members_and_cluster_id)
 {
-    (void)state;
     char cluster_id[64] = "";
     for (uint32_t node = 1; node <= NODES; node++) {
         struct client c;
@@ -111,9 +110,22 @@ static int list_end(struct client *c, const uint8_t *id, uint32_t *leader_id)
     return error;
 }
 
-static void test_follower_redirects_to_the_leader(void **state)
+/* Any node forwards the request to the controller. */
+TEST(test_any_node_creates_topics)
 {
-    (void)state;
+    for (uint32_t node = 1; node <= NODES; node++) {
+        struct client c;
+        char name[32];
+        uint8_t id[16];
+        connect_to(&c, node);
+        snprintf(name, sizeof(name), "made-by-%u", node);
+        create_topic(&c, name, 3, 3, id);
+        client_close(&c);
+    }
+}
+
+TEST(test_follower_redirects_to_the_leader)
+{
     struct client c, follower, leader;
     uint8_t id[16];
     uint32_t hint;
@@ -130,21 +142,6 @@ static void test_follower_redirects_to_the_leader(void **state)
     assert_int_equal(read_back(&leader, id, 0, 0, "x"), 10);
     client_close(&leader);
     client_close(&follower);
-}
-
-/* Any node forwards the request to the controller. */
-static void test_any_node_creates_topics(void **state)
-{
-    (void)state;
-    for (uint32_t node = 1; node <= NODES; node++) {
-        struct client c;
-        char name[32];
-        uint8_t id[16];
-        connect_to(&c, node);
-        snprintf(name, sizeof(name), "made-by-%u", node);
-        create_topic(&c, name, 3, 3, id);
-        client_close(&c);
-    }
 }
 
 /* Waits for the push with an error that ends a subscription when its leader shuts down. */
@@ -186,18 +183,6 @@ static void survive_stop_of_leader(const char *topic, bool planned)
     local_nodes_start_node(&cluster, first - 1);
 }
 
-static void test_partition_survives_planned_leader_stop(void **state)
-{
-    (void)state;
-    survive_stop_of_leader("planned", true);
-}
-
-static void test_partition_survives_abrupt_leader_stop(void **state)
-{
-    (void)state;
-    survive_stop_of_leader("abrupt", false);
-}
-
 static void set_drain(struct client *c, uint32_t node, bool drain)
 {
     assert_int_equal(client_run(c, NULL, drain ? "drainNode" : "undrainNode", "{'node': %u}", node), 0);
@@ -223,11 +208,44 @@ static bool take_response(struct client *c, uint64_t correlation, uint32_t old_l
     return stored;
 }
 
+/* Returns the group's coordinator according to `node`: the node itself if it serves the request, otherwise
+ * the node that it redirects to. */
+static uint32_t coordinator_according_to(uint32_t node)
+{
+    struct client c;
+    Flotilla__FetchOffsetsRequest fetch = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
+    fetch.group = (char *)(uintptr_t) "email";
+    connect_to(&c, node);
+    Flotilla__FetchOffsetsResponse *response = client_call(&c, FRAME_FETCH_OFFSETS, &fetch.base, NULL, 0,
+                                                           &flotilla__fetch_offsets_response__descriptor);
+    uint32_t coordinator = response->status->error == 0 ? node : response->status->leader_id;
+    if (response->status->error != 0)
+        assert_int_equal(response->status->error, ERR_NOT_LEADER);
+    flotilla__fetch_offsets_response__free_unpacked(response, NULL);
+    client_close(&c);
+    return coordinator;
+}
+
+static bool all_agree_on_coordinator(void *data)
+{
+    (void)data;
+    uint32_t coordinator = coordinator_according_to(1);
+    bool agree = coordinator != 0 && coordinator_according_to(coordinator) == coordinator;
+    for (uint32_t node = 2; node <= NODES; node++)
+        agree = agree && coordinator_according_to(node) == coordinator;
+    return agree;
+}
+
+/* Only the group's coordinator serves committed offsets. All other nodes redirect to it. */
+TEST(test_all_nodes_agree_on_group_coordinator)
+{
+    run_until(cluster.env, all_agree_on_coordinator, NULL, WAIT_MS);
+}
+
 /* During a leadership transfer, requests wait until the new leader is known. Every rejection contains the new
  * leader, no batch is stored out of order, and the old leader stores nothing after its first redirect. */
-static void test_batches_are_stored_in_order_or_redirected_during_leadership_transfer(void **state)
+TEST(test_batches_are_stored_in_order_or_redirected_during_leadership_transfer)
 {
-    (void)state;
     enum { REQUESTS = 600, WINDOW = 50 };
     struct client leader, admin;
     uint8_t id[16];
@@ -262,39 +280,14 @@ static void test_batches_are_stored_in_order_or_redirected_during_leadership_tra
     client_close(&admin);
 }
 
-/* Returns the group's coordinator according to `node`: the node itself if it serves the request, otherwise
- * the node that it redirects to. */
-static uint32_t coordinator_according_to(uint32_t node)
+TEST(test_partition_survives_planned_leader_stop)
 {
-    struct client c;
-    Flotilla__FetchOffsetsRequest fetch = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
-    fetch.group = (char *)(uintptr_t) "email";
-    connect_to(&c, node);
-    Flotilla__FetchOffsetsResponse *response = client_call(&c, FRAME_FETCH_OFFSETS, &fetch.base, NULL, 0,
-                                                           &flotilla__fetch_offsets_response__descriptor);
-    uint32_t coordinator = response->status->error == 0 ? node : response->status->leader_id;
-    if (response->status->error != 0)
-        assert_int_equal(response->status->error, ERR_NOT_LEADER);
-    flotilla__fetch_offsets_response__free_unpacked(response, NULL);
-    client_close(&c);
-    return coordinator;
+    survive_stop_of_leader("planned", true);
 }
 
-static bool all_agree_on_coordinator(void *data)
+TEST(test_partition_survives_abrupt_leader_stop)
 {
-    (void)data;
-    uint32_t coordinator = coordinator_according_to(1);
-    bool agree = coordinator != 0 && coordinator_according_to(coordinator) == coordinator;
-    for (uint32_t node = 2; node <= NODES; node++)
-        agree = agree && coordinator_according_to(node) == coordinator;
-    return agree;
-}
-
-/* Only the group's coordinator serves committed offsets. All other nodes redirect to it. */
-static void test_all_nodes_agree_on_group_coordinator(void **state)
-{
-    (void)state;
-    run_until(cluster.env, all_agree_on_coordinator, NULL, WAIT_MS);
+    survive_stop_of_leader("abrupt", false);
 }
 
 /* Checks that a node stops even though it has lost its majority and cannot complete its pending requests. */
@@ -345,24 +338,8 @@ static void stop_with_pending_requests(bool planned, const char *topic)
     }
 }
 
-static void test_node_without_majority_stops_despite_pending_requests(void **state)
+TEST(test_node_without_majority_stops_despite_pending_requests)
 {
-    (void)state;
     stop_with_pending_requests(false, "pending-1");
     stop_with_pending_requests(true, "pending-2");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_nodes_report_same_members_and_cluster_id),
-        cmocka_unit_test(test_any_node_creates_topics),
-        cmocka_unit_test(test_follower_redirects_to_the_leader),
-        cmocka_unit_test(test_all_nodes_agree_on_group_coordinator),
-        cmocka_unit_test(test_batches_are_stored_in_order_or_redirected_during_leadership_transfer),
-        cmocka_unit_test(test_partition_survives_planned_leader_stop),
-        cmocka_unit_test(test_partition_survives_abrupt_leader_stop),
-        cmocka_unit_test(test_node_without_majority_stops_despite_pending_requests),
-    };
-    return cmocka_run_group_tests(tests, setup, local_nodes_tear_down);
 }

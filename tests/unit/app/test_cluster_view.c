@@ -5,12 +5,10 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, ALL_NODES = 1 << 1 | 1 << 2 | 1 << 3, TIMEOUT_MS = 60000 };
 
@@ -28,13 +26,14 @@ static void open_cluster(uint32_t replicas, void (*adjust)(struct node_config *c
     sim_run_for(cluster.sim, NS_PER_S);
 }
 
-static int close_cluster(void **state)
+static int close_cluster(void **)
 {
-    (void)state;
     sim_heal_all(cluster.sim);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, close_cluster);
 
 static void restart(uint32_t node)
 {
@@ -134,9 +133,8 @@ static void assert_closes(int16_t key, const void *request)
     kafka_client_close(&c);
 }
 
-static void test_node_closes_kafka_connections_after_restarting_without_majority(void **state)
+TEST(test_node_closes_kafka_connections_after_restarting_without_majority)
 {
-    (void)state;
     open_cluster(NODES, NULL);
     kill_all();
     restart(1);
@@ -146,10 +144,9 @@ static void test_node_closes_kafka_connections_after_restarting_without_majority
     assert_closes(KAFKA_API_LIST_GROUPS, &kafka_list_groups_request_default);
 }
 
-static void test_native_requests_get_retriable_errors_after_restart_without_majority(void **state)
+TEST(test_native_requests_get_retriable_errors_after_restart_without_majority)
 {
     struct client c;
-    (void)state;
     open_cluster(NODES, NULL);
     kill_all();
     restart(1);
@@ -163,9 +160,8 @@ static void test_native_requests_get_retriable_errors_after_restart_without_majo
 }
 
 /* The third node is still listed, because it may start only a moment after the others. */
-static void test_metadata_waits_for_first_election_and_lists_all_brokers(void **state)
+TEST(test_metadata_waits_for_first_election_and_lists_all_brokers)
 {
-    (void)state;
     open_cluster(NODES, NULL);
     kill_all();
     restart(1);
@@ -176,7 +172,7 @@ static void test_metadata_waits_for_first_election_and_lists_all_brokers(void **
     assert_int_equal(view.in_sync & 1 << 3, 0);
 }
 
-static void test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_unknown(void **state)
+TEST(test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_unknown)
 {
     struct kafka_metadata_request_topic by_id = {{{1}}, kafka_string_null()};
     struct kafka_metadata_request request = kafka_metadata_request_default;
@@ -184,7 +180,6 @@ static void test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_u
     struct kafka_describe_cluster_response description;
     struct kafka_list_groups_response groups;
     struct kafka_client c;
-    (void)state;
     open_cluster(NODES, NULL);
     sim_host_isolate(cluster.hosts[0]);
     sim_run_for(cluster.sim, 60 * NS_PER_S);
@@ -217,9 +212,8 @@ static void slow_catchup(struct node_config *config)
     config->throttle_max_bytes_per_s = 128 << 10;
 }
 
-static void test_isr_excludes_wiped_replica_until_it_catches_up(void **state)
+TEST(test_isr_excludes_wiped_replica_until_it_catches_up)
 {
-    (void)state;
     open_cluster(NODES, slow_catchup);
     uint32_t leader = kafka_view(1).leader, wiped = leader % NODES + 1;
     produce_batches(leader, 200, 1000, -1);
@@ -235,9 +229,8 @@ static void test_isr_excludes_wiped_replica_until_it_catches_up(void **state)
 }
 
 /* The follower still responds to heartbeats, and lacks only one small batch. */
-static void test_isr_excludes_follower_with_hung_disk(void **state)
+TEST(test_isr_excludes_follower_with_hung_disk)
 {
-    (void)state;
     open_cluster(NODES, NULL);
     uint32_t leader = kafka_view(1).leader, follower = leader % NODES + 1;
     sim_disk_latency(cluster.hosts[follower - 1], 10 * NS_PER_S, 10 * NS_PER_S);
@@ -249,9 +242,8 @@ static void test_isr_excludes_follower_with_hung_disk(void **state)
     assert_all_report(ALL_NODES);
 }
 
-static void test_node_without_replica_reports_same_isr_as_leader(void **state)
+TEST(test_node_without_replica_reports_same_isr_as_leader)
 {
-    (void)state;
     open_cluster(2, NULL);
     struct view view = kafka_view(1);
     uint32_t follower = (uint32_t)__builtin_ctz(view.replicas & ~(1u << view.leader));
@@ -271,11 +263,10 @@ static void advertise_localhost(struct node_config *config)
     snprintf(config->advertise_host, sizeof(config->advertise_host), "localhost");
 }
 
-static void test_localhost_is_advertised_unchanged(void **state)
+TEST_WITH(test_localhost_is_advertised_unchanged, NULL, NULL)
 {
     struct kafka_metadata_response response;
     struct kafka_client c;
-    (void)state;
     local_nodes_open(&cluster, 1, advertise_localhost);
     kafka_client_open(&c, cluster.env, node_kafka_port(cluster.nodes[0]));
     kafka_client_call(&c, KAFKA_API_METADATA, 12, &kafka_metadata_request_default, &response);
@@ -284,33 +275,12 @@ static void test_localhost_is_advertised_unchanged(void **state)
     local_nodes_close(&cluster);
 }
 
-static void test_wildcard_address_is_rejected_as_advertised_host(void **state)
+TEST_WITH(test_wildcard_address_is_rejected_as_advertised_host, NULL, NULL)
 {
     struct node_config config;
     struct error error;
-    (void)state;
     config_defaults(&config, &built_protocols);
     snprintf(config.advertise_host, sizeof(config.advertise_host), "0.0.0.0");
     assert_int_equal(config_complete(&config, &error), ERR_INVALID_CONFIG);
     assert_non_null(strstr(error.message, "advertise-host"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_node_closes_kafka_connections_after_restarting_without_majority,
-                                  close_cluster),
-        cmocka_unit_test_teardown(test_native_requests_get_retriable_errors_after_restart_without_majority,
-                                  close_cluster),
-        cmocka_unit_test_teardown(test_metadata_waits_for_first_election_and_lists_all_brokers,
-                                  close_cluster),
-        cmocka_unit_test_teardown(test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_unknown,
-                                  close_cluster),
-        cmocka_unit_test_teardown(test_isr_excludes_wiped_replica_until_it_catches_up, close_cluster),
-        cmocka_unit_test_teardown(test_isr_excludes_follower_with_hung_disk, close_cluster),
-        cmocka_unit_test_teardown(test_node_without_replica_reports_same_isr_as_leader, close_cluster),
-        cmocka_unit_test(test_localhost_is_advertised_unchanged),
-        cmocka_unit_test(test_wildcard_address_is_rejected_as_advertised_host),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

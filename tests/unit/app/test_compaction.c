@@ -6,12 +6,10 @@
 #include "node/storage/log/log_internal.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, KEYS = 200, BATCH_RECORDS = 10, VALUE_SIZE = 300, DELETED = 0, WAIT_MS = 120000 };
 #define MS UINT64_C(1000000)
@@ -250,9 +248,8 @@ static void assert_converges(void)
 
 /* ---- tests ---- */
 
-static void test_tombstones_stay_for_delete_retention_across_restarts(void **state)
+TEST(test_tombstones_stay_for_delete_retention_across_restarts)
 {
-    (void)state;
     open_compacted(1, "20000");
     write_keys(0, KEYS, false);
     write_keys(0, KEYS, false);
@@ -275,9 +272,8 @@ static void test_tombstones_stay_for_delete_retention_across_restarts(void **sta
 }
 
 /* The new leader counts the age from its own append, and a restarted one from its start. */
-static void test_future_timestamps_delay_compaction_only_by_min_lag(void **state)
+TEST(test_future_timestamps_delay_compaction_only_by_min_lag)
 {
-    (void)state;
     open_compacted(1, "100");
     assert_int_equal(alter("max.compaction.lag.ms", "9000"), 0);
     assert_int_equal(alter("min.compaction.lag.ms", "8000"), 0);
@@ -319,9 +315,8 @@ static unsigned delete_during_absence(enum sabotage sabotage)
     return away;
 }
 
-static void test_absent_replica_holds_horizon_and_never_revives_keys(void **state)
+TEST(test_absent_replica_holds_horizon_and_never_revives_keys)
 {
-    (void)state;
     unsigned away = delete_during_absence(0);
     struct contents contents = read_replica(leader());
     assert_int_equal(contents.values, KEYS - 50);
@@ -337,9 +332,8 @@ static void test_absent_replica_holds_horizon_and_never_revives_keys(void **stat
 }
 
 /* The sabotage stands in for a report that a wipe has made obsolete. */
-static void test_replica_that_missed_removed_tombstones_starts_over(void **state)
+TEST(test_replica_that_missed_removed_tombstones_starts_over)
 {
-    (void)state;
     unsigned away = delete_during_absence(SABOTAGE_HORIZON_BY_TIME);
     assert_int_equal(read_replica(leader()).tombstones, 0);
     restart(away);
@@ -347,9 +341,8 @@ static void test_replica_that_missed_removed_tombstones_starts_over(void **state
     local_nodes_close(&cluster);
 }
 
-static void test_horizon_by_time_alone_revives_keys(void **state)
+TEST(test_horizon_by_time_alone_revives_keys)
 {
-    (void)state;
     const enum sabotage sabotage = SABOTAGE_HORIZON_BY_TIME;
     unsigned away = delete_during_absence(sabotage);
     restart(away);
@@ -358,9 +351,8 @@ static void test_horizon_by_time_alone_revives_keys(void **state)
     local_nodes_close(&cluster);
 }
 
-static void test_wiped_replica_inherits_progress_of_its_source(void **state)
+TEST(test_wiped_replica_inherits_progress_of_its_source)
 {
-    (void)state;
     open_compacted(3, "100");
     write_keys(0, KEYS, false);
     write_keys(0, 50, true);
@@ -395,9 +387,8 @@ static void corrupt_oldest_segment(unsigned node, uint64_t position)
 }
 
 /* The patch lies below the cleaned offset, and comes from a replica without tombstones. */
-static void test_repaired_replica_converges_without_reviving_keys(void **state)
+TEST(test_repaired_replica_converges_without_reviving_keys)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++) {
         open_compacted(seed, "100");
         write_keys(0, KEYS, false);
@@ -414,9 +405,8 @@ static void test_repaired_replica_converges_without_reviving_keys(void **state)
 
 /* The entire log fits into libraft's memory, where a pass does not change it. A restart before the pass loads
  * it again. */
-static void test_refilled_replica_of_small_log_gets_no_deleted_values(void **state)
+TEST(test_refilled_replica_of_small_log_gets_no_deleted_values)
 {
-    (void)state;
     for (unsigned variant = 0; variant < 4; variant++) {
         bool restarts = variant & 1, wipes = variant & 2;
         open_compacted(1, "100");
@@ -445,9 +435,8 @@ static void test_refilled_replica_of_small_log_gets_no_deleted_values(void **sta
 
 /* The restart loads cleaned entries. No value is left to advance, so only the follower's report can cause a
  * command. */
-static void test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks(void **state)
+TEST(test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks)
 {
-    (void)state;
     open_compacted(1, "100");
     write_keys(0, 20, false);
     assert_converges();
@@ -462,9 +451,8 @@ static void test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks(vo
     local_nodes_close(&cluster);
 }
 
-static void test_full_disk_fails_pass_and_retry_succeeds(void **state)
+TEST(test_full_disk_fails_pass_and_retry_succeeds)
 {
-    (void)state;
     uint64_t free_bytes;
     open_compacted(4, "100");
     write_keys(0, KEYS, false);
@@ -501,9 +489,8 @@ static unsigned enter_pass(uint64_t seed, unsigned steps)
     return node;
 }
 
-static void test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops(void **state)
+TEST(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops)
 {
-    (void)state;
     for (unsigned steps = 0; steps <= 150; steps += 30) {
         unsigned node = enter_pass(steps + 1, steps);
         assert_int_equal(alter("cleanup.policy", "delete"), 0);
@@ -558,9 +545,8 @@ static void inject_fault(void)
     WAIT_UNTIL(cluster_ready(cluster.nodes[node]->cluster, reason, sizeof reason));
 }
 
-static void test_replicas_match_model_after_crashes_and_wipes(void **state)
+TEST(test_replicas_match_model_after_crashes_and_wipes)
 {
-    (void)state;
     uint64_t seeds = getenv("SEEDS") != NULL ? strtoull(getenv("SEEDS"), NULL, 10) : 5;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
@@ -580,13 +566,12 @@ static void on_operation_done(struct cluster_op *op)
 }
 
 /* Kafka Streams and Connect do not retry an error of these requests. */
-static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **state)
+TEST(test_new_cluster_accepts_compaction_and_defaults_immediately)
 {
     static const struct topic_config_entry compact = {"cleanup.policy", "compact", TOPIC_CONFIG_SET};
     static const struct topic_config_entry retention = {"log.retention.ms", "60000", TOPIC_CONFIG_SET};
     unsigned done = 0;
     struct cluster_op create = {.data = &done}, defaults = {.data = &done};
-    (void)state;
     local_nodes_start_simulated(&cluster, 1, 3);
     struct cluster *c = cluster.nodes[0]->cluster;
     cluster_create_topic(c, &create, "early", 1, 3, &compact, 1, on_operation_done);
@@ -595,24 +580,4 @@ static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **
         sim_run_for(cluster.sim, 1000 * 1000);
     assert_int_equal(create.status | defaults.status, 0);
     local_nodes_close(&cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_tombstones_stay_for_delete_retention_across_restarts),
-        cmocka_unit_test(test_future_timestamps_delay_compaction_only_by_min_lag),
-        cmocka_unit_test(test_absent_replica_holds_horizon_and_never_revives_keys),
-        cmocka_unit_test(test_replica_that_missed_removed_tombstones_starts_over),
-        cmocka_unit_test(test_horizon_by_time_alone_revives_keys),
-        cmocka_unit_test(test_wiped_replica_inherits_progress_of_its_source),
-        cmocka_unit_test(test_repaired_replica_converges_without_reviving_keys),
-        cmocka_unit_test(test_refilled_replica_of_small_log_gets_no_deleted_values),
-        cmocka_unit_test(test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks),
-        cmocka_unit_test(test_full_disk_fails_pass_and_retry_succeeds),
-        cmocka_unit_test(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops),
-        cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
-        cmocka_unit_test(test_new_cluster_accepts_compaction_and_defaults_immediately),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

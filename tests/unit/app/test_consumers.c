@@ -11,12 +11,10 @@
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SLACK_MS = 3000, MINUTE_MS = 60000 };
 
@@ -54,6 +52,8 @@ static int tear_down(void **state)
     client_close(&client);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 #define RUN(...) assert_int_equal(client_run(&client, NULL, __VA_ARGS__), 0)
 
@@ -119,10 +119,9 @@ static void open_amqp(struct amqp_client *c, unsigned node)
 
 /* ---- the ways to hold a message ---- */
 
-static void test_closing_the_listed_connection_returns_its_messages(void **state)
+TEST(test_closing_the_listed_connection_returns_its_messages)
 {
     static struct amqp_client c;
-    (void)state;
     visitor_declare(&visitor, "q", "");
     open_amqp(&c, 1);
     amqp_client_call(&c, METHOD(BASIC_QOS, .prefetch_count = 2));
@@ -153,10 +152,9 @@ static void test_closing_the_listed_connection_returns_its_messages(void **state
     amqp_client_close(&c);
 }
 
-static void test_basic_get_is_listed_only_while_it_holds_a_message(void **state)
+TEST(test_basic_get_is_listed_only_while_it_holds_a_message)
 {
     static struct amqp_client c;
-    (void)state;
     visitor_declare(&visitor, "q", "");
     publish("q", 1);
     open_amqp(&c, 2);
@@ -170,10 +168,9 @@ static void test_basic_get_is_listed_only_while_it_holds_a_message(void **state)
 }
 
 #if HAS_SQS
-static void test_requests_of_one_host_are_one_consumer(void **state)
+TEST(test_requests_of_one_host_are_one_consumer)
 {
     struct sqs_client c = {.cluster = cluster, .index = 1};
-    (void)state;
     assert_string_equal(
         sqs_client_call(&c, "CreateQueue", "{'QueueName': 'q.fifo', 'Attributes': {'FifoQueue': 'true'}}"),
         "");
@@ -199,10 +196,9 @@ static void test_requests_of_one_host_are_one_consumer(void **state)
 #endif
 
 #if HAS_NATS
-static void test_jetstream_pull_is_listed_while_it_waits_or_holds(void **state)
+TEST(test_jetstream_pull_is_listed_while_it_waits_or_holds)
 {
     static struct nats_client c;
-    (void)state;
     nats_client_open(&c, cluster, 2, NULL);
     nats_client_request(&c, "$JS.API.STREAM.CREATE.S", NULL, "{\"name\":\"S\",\"subjects\":[\"s\"]}");
     nats_client_request(
@@ -233,10 +229,9 @@ static void stop(struct http_client *http, struct http_transfer *transfer)
     (void)http, (void)transfer;
 }
 
-static void test_webhook_holds_its_messages(void **state)
+TEST(test_webhook_holds_its_messages)
 {
     static struct http_client silent_server = {post, stop};
-    (void)state;
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(cluster, i)->http = &silent_server;
     visitor_declare(&visitor, "q",
@@ -247,9 +242,8 @@ static void test_webhook_holds_its_messages(void **state)
     expect(holder("q", 0), "{'kind': 'webhook'}");
 }
 
-static void test_moves_hold_messages_that_their_target_rejects(void **state)
+TEST(test_moves_hold_messages_that_their_target_rejects)
 {
-    (void)state;
     visitor_declare(&visitor, "full", "max-length=1 overflow=reject-publish");
     uint64_t queue_id = visitor_declare(&visitor, "q", "dead-letter-queue=full");
     publish("full", 1);
@@ -269,9 +263,8 @@ static void test_moves_hold_messages_that_their_target_rejects(void **state)
 
 /* ---- ages and limits ---- */
 
-static void test_age_survives_extensions_and_later_traffic(void **state)
+TEST(test_age_survives_extensions_and_later_traffic)
 {
-    (void)state;
     test_consume(&receiver, &visitor, visitor_declare(&visitor, "q", "lease=30s"), 5);
     publish("q", 1);
     uint64_t start_ms = env_now_ms(cluster->env);
@@ -299,10 +292,9 @@ static void count_view(void *count, const struct consumer_view *view)
     ++*(unsigned *)count;
 }
 
-static void test_node_forgets_only_the_takes_that_were_settled_elsewhere(void **state)
+TEST(test_node_forgets_only_the_takes_that_were_settled_elsewhere)
 {
     struct client taker;
-    (void)state;
     uint64_t queue_id = visitor_declare(&visitor, "q", "lease=1h");
     local_nodes_connect(cluster, 1, &taker);
     for (unsigned i = 0; i < 300; i++) {
@@ -326,9 +318,8 @@ static void test_node_forgets_only_the_takes_that_were_settled_elsewhere(void **
            "{'kind': 'request', 'unacknowledged': 1, 'unknown': true, 'oldest_age_ms': null}");
 }
 
-static void test_consumer_of_many_partitions_is_listed_once(void **state)
+TEST(test_consumer_of_many_partitions_is_listed_once)
 {
-    (void)state;
     test_consume(&receiver, &visitor, visitor_declare(&visitor, "q", "partitions=4"), 100);
     for (int i = 0; i < 20; i++)
         RUN("publishToQueue", "{'queue': 'q', 'key': '%d', 'value': 'body'}", i);
@@ -339,10 +330,9 @@ static void test_consumer_of_many_partitions_is_listed_once(void **state)
     test_receiver_close(&receiver);
 }
 
-static void test_newest_first_includes_the_inbox_of_an_attached_queue(void **state)
+TEST(test_newest_first_includes_the_inbox_of_an_attached_queue)
 {
     uint8_t id[16];
-    (void)state;
     create_topic(&client, "t", 2, NODES, id);
     visitor_declare(&visitor, "q", "topic=t");
     publish("q", 3);
@@ -351,9 +341,8 @@ static void test_newest_first_includes_the_inbox_of_an_attached_queue(void **sta
 }
 
 /* The search copies its completed request, and the scan submits the copy for the next partition. */
-static void test_search_newest_first_continues_after_a_partition_with_messages(void **state)
+TEST(test_search_newest_first_continues_after_a_partition_with_messages)
 {
-    (void)state;
     visitor_declare(&visitor, "q", "partitions=2");
     for (unsigned key = 0; key < 8; key++)
         RUN("publishToQueue", "{'queue': 'q', 'key': '%u', 'value': 'body'}", key);
@@ -372,9 +361,8 @@ static void move_operator(unsigned index)
     local_nodes_connect(cluster, index, &client);
 }
 
-static void test_holders_are_known_after_a_failover(void **state)
+TEST(test_holders_are_known_after_a_failover)
 {
-    (void)state;
     uint64_t queue_id = visitor_declare(&visitor, "q", "lease=1h");
     unsigned leader = visitor_find_leader(&visitor, queue_id);
     publish("q", 2);
@@ -403,9 +391,8 @@ static void test_holders_are_known_after_a_failover(void **state)
     receiver_close(receiver.receiver, NULL, NULL);
 }
 
-static void test_client_of_a_frozen_node_is_unknown(void **state)
+TEST(test_client_of_a_frozen_node_is_unknown)
 {
-    (void)state;
     uint64_t queue_id = visitor_declare(&visitor, "q", "lease=1h");
     unsigned leader = visitor_find_leader(&visitor, queue_id), frozen = (leader + 1) % NODES;
     publish("q", 1);
@@ -434,7 +421,7 @@ static void allow(const char *user, const char *operation, const char *resource,
     run_ms(SETTLE_MS);
 }
 
-static void test_clients_of_other_users_are_hidden_without_the_right(void **state)
+TEST_WITH(test_clients_of_other_users_are_hidden_without_the_right, NULL, tear_down)
 {
     static const char *const users[] = {"ann", "ben", NULL};
     static const char hidden[] = "{'hidden': true, 'protocol': 'native', 'user': null, 'peer': null, "
@@ -482,7 +469,7 @@ static const char *reader_names(struct client *c)
     return names;
 }
 
-static void test_topic_lists_the_readers_that_the_user_may_describe(void **state)
+TEST_WITH(test_topic_lists_the_readers_that_the_user_may_describe, NULL, tear_down)
 {
     static const char *const users[] = {"ann", NULL};
     struct client ann;
@@ -510,31 +497,4 @@ static void test_topic_lists_the_readers_that_the_user_may_describe(void **state
     sim_host_freeze(cluster->hosts[2]);
     expect(readers(&client), "{'incomplete': true}");
     sim_host_thaw(cluster->hosts[2]);
-}
-
-int main(void)
-{
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_closing_the_listed_connection_returns_its_messages),
-        TEST(test_basic_get_is_listed_only_while_it_holds_a_message),
-#if HAS_SQS
-        TEST(test_requests_of_one_host_are_one_consumer),
-#endif
-#if HAS_NATS
-        TEST(test_jetstream_pull_is_listed_while_it_waits_or_holds),
-#endif
-        TEST(test_webhook_holds_its_messages),
-        TEST(test_moves_hold_messages_that_their_target_rejects),
-        TEST(test_age_survives_extensions_and_later_traffic),
-        TEST(test_node_forgets_only_the_takes_that_were_settled_elsewhere),
-        TEST(test_consumer_of_many_partitions_is_listed_once),
-        TEST(test_newest_first_includes_the_inbox_of_an_attached_queue),
-        TEST(test_search_newest_first_continues_after_a_partition_with_messages),
-        TEST(test_holders_are_known_after_a_failover),
-        TEST(test_client_of_a_frozen_node_is_unknown),
-        cmocka_unit_test_teardown(test_clients_of_other_users_are_hidden_without_the_right, tear_down),
-        cmocka_unit_test_teardown(test_topic_lists_the_readers_that_the_user_may_describe, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

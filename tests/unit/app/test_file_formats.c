@@ -16,12 +16,10 @@
 #include "node/storage/wal/wal_file.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct sim *sim;
 static struct env *env;
@@ -268,9 +266,8 @@ static void expect_round_trip(enum file_kind kind, int expected)
 
 /* ---- tests ---- */
 
-static void test_file_of_later_version_is_rejected_unless_it_is_derived(void **state)
+TEST(test_file_of_later_version_is_rejected_unless_it_is_derived)
 {
-    (void)state;
     for (enum file_kind kind = 0; kind < FILE_KINDS; kind++) {
         expect_round_trip(kind, 0);
         later_kind = kind;
@@ -291,9 +288,8 @@ static const char *read_source(const char *name, size_t *size)
     return text;
 }
 
-static void test_formats_are_distinct_and_documented(void **state)
+TEST(test_formats_are_distinct_and_documented)
 {
-    (void)state;
     size_t size;
     const char *page = read_source("docs/reference/disk-format.md", &size);
     for (enum file_kind kind = 0; kind < FILE_KINDS; kind++) {
@@ -308,9 +304,8 @@ static void test_formats_are_distinct_and_documented(void **state)
 }
 
 /* A fuzzer cannot guess a CRC, so it would never pass the header of an outdated sample. */
-static void test_fuzz_samples_have_present_formats(void **state)
+TEST(test_fuzz_samples_have_present_formats)
 {
-    (void)state;
     size_t size;
     const char *data = read_source("tests/fuzz/corpus/journal/node.bin", &size);
     assert_int_equal(journal_header_decode(data, size, &(struct journal_header){0}), 0);
@@ -318,14 +313,4 @@ static void test_fuzz_samples_have_present_formats(void **state)
     assert_true(wal_directory_decode((const unsigned char *)data, size, &(struct wal_frame){0}));
     data = read_source("tests/fuzz/corpus/segment/records_index.bin", &size);
     assert_int_equal(format_index_header_decode(data + 2, size - 2, &(struct segment_header){0}), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_file_of_later_version_is_rejected_unless_it_is_derived),
-        cmocka_unit_test(test_formats_are_distinct_and_documented),
-        cmocka_unit_test(test_fuzz_samples_have_present_formats),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

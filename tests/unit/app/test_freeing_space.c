@@ -6,10 +6,8 @@
 #include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,
@@ -308,10 +306,9 @@ static bool recovers(const struct activity *activity, const struct remedy *remed
     return has_recovered;
 }
 
-static void test_full_node_recovers_after_each_remedy_in_each_activity(void **state)
+TEST(test_full_node_recovers_after_each_remedy_in_each_activity)
 {
     unsigned failures = 0, seed = 0;
-    (void)state;
     for (size_t i = 0; i < sizeof(remedies) / sizeof(remedies[0]); i++)
         for (size_t k = 0; k < sizeof(activities) / sizeof(activities[0]); k++)
             if (!activities[k].needs_topic || remedies[i].topic_settings != NULL)
@@ -319,13 +316,12 @@ static void test_full_node_recovers_after_each_remedy_in_each_activity(void **st
     assert_int_equal(failures, 0);
 }
 
-static void test_writes_resume_within_seconds_after_all_disks_were_full(void **state)
+TEST(test_writes_resume_within_seconds_after_all_disks_were_full)
 {
     enum { RESUME_MS = 6000 };
     const struct remedy *remedy = &remedies[0];
     uint8_t id[16];
     int status;
-    (void)state;
     begin(remedy, 1);
     client_close(&admin);
     run(5000);
@@ -377,9 +373,8 @@ static uint64_t fill_disks_with_dead_letters(void)
     return id;
 }
 
-static void test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge(void **state)
+TEST(test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge)
 {
-    (void)state;
     const uint64_t id = fill_disks_with_dead_letters();
     struct queue_stats stats = visitor_describe(&visitor, id);
     assert_true(stats.waiting > 0);
@@ -394,14 +389,4 @@ static void test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge(void 
     assert_true(stats.purged > 0);
     assert_int_equal(stats.dead_lettered + stats.purged, publisher.sent - 1);
     end();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_full_node_recovers_after_each_remedy_in_each_activity),
-        cmocka_unit_test(test_writes_resume_within_seconds_after_all_disks_were_full),
-        cmocka_unit_test(test_disks_that_waiting_dead_letters_fill_are_freed_by_a_purge),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

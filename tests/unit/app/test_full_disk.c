@@ -2,10 +2,8 @@
 #include "node/app/node_internal.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SEEDS = 10 };
 #define MS UINT64_C(1000000)
@@ -43,9 +41,8 @@ static bool is_ready(void *data)
 }
 
 /* The disk space that the node needs to vote and to serve is already allocated. */
-static void test_node_restarted_on_full_disk_becomes_ready(void **state)
+TEST(test_node_restarted_on_full_disk_becomes_ready)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct client c;
         uint8_t id[16];
@@ -65,11 +62,10 @@ static void test_node_restarted_on_full_disk_becomes_ready(void **state)
 
 /* The controller's thinly provisioned disk accepts writes and reports the lack of space only on sync. Another
  * node becomes the controller, and the failed metadata replica is reopened until space is available. */
-static void test_controller_with_full_disk_is_replaced(void **state)
+TEST(test_controller_with_full_disk_is_replaced)
 {
     struct client c;
     uint8_t id[16];
-    (void)state;
     local_nodes_open_simulated(&cluster, 1, NODES, NULL);
     victim = cluster_controller(cluster.nodes[0]->cluster) - 1;
     uint32_t other = (victim + 1) % NODES;
@@ -111,12 +107,11 @@ static void begin_with_follower(uint64_t seed, struct client *c, uint8_t id[16],
 
 /* A thinly provisioned disk runs out of space while its replica catches up from the leader's segment
  * files. */
-static void test_catch_up_resumes_when_full_disk_has_space_again(void **state)
+TEST(test_catch_up_resumes_when_full_disk_has_space_again)
 {
     enum { BATCHES = 20, RECORDS = 2000 };
     struct client c;
     uint8_t id[16];
-    (void)state;
     begin_with_follower(1, &c, id, little_memory);
     local_nodes_stop_node(&cluster, victim, false); /* It leaves no WAL files that would free space later. */
     for (unsigned i = 0; i < BATCHES; i++)
@@ -173,10 +168,9 @@ static bool replay_on_full_disk(uint64_t seed)
 }
 
 /* The WAL has more records than the reserve file has space for. They must survive a second crash too. */
-static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **state)
+TEST(test_replica_whose_replay_lacks_space_waits_while_node_runs)
 {
     unsigned waits = 0;
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         waits += replay_on_full_disk(seed);
     assert_true(waits > 0);
@@ -189,12 +183,11 @@ static bool is_not_ready(void *data)
 
 /* If the node reported ready, a rolling restart would continue and take down a second replica of the
  * partition. */
-static void test_node_is_not_ready_while_it_lags_because_of_full_disk(void **state)
+TEST(test_node_is_not_ready_while_it_lags_because_of_full_disk)
 {
     enum { BATCHES = 100, RECORDS = 2000 };
     struct client c;
     uint8_t id[16];
-    (void)state;
     begin_with_follower(1, &c, id, NULL);
     assert_true(is_ready(NULL));
     fill_disk();
@@ -223,11 +216,10 @@ static void fill_disk_of(uint32_t index)
 }
 
 /* Another process fills the disks of both followers to the last byte. The leader has space. */
-static void test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue(void **state)
+TEST(test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue)
 {
     struct client c;
     uint8_t id[16], other_id[16];
-    (void)state;
     begin_with_follower(1, &c, id, NULL);
     const uint32_t first = victim;
     fill_disk_of(first);
@@ -243,16 +235,4 @@ static void test_records_stop_when_a_majority_needs_its_reserve_and_other_writes
     assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), 0);
     client_close(&c);
     local_nodes_close(&cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_node_restarted_on_full_disk_becomes_ready),
-        cmocka_unit_test(test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue),
-        cmocka_unit_test(test_replica_whose_replay_lacks_space_waits_while_node_runs),
-        cmocka_unit_test(test_controller_with_full_disk_is_replaced),
-        cmocka_unit_test(test_catch_up_resumes_when_full_disk_has_space_again),
-        cmocka_unit_test(test_node_is_not_ready_while_it_lags_because_of_full_disk)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

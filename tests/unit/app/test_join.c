@@ -17,13 +17,11 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { HOSTS = 8, PEER_PORT = 9292, PENDING = 1, PATIENCE_S = 30 };
 
@@ -184,6 +182,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_three, tear_down);
+
 /* Returns the node's id once it is active. */
 static uint32_t await_active(struct world *w, struct host *h)
 {
@@ -212,7 +212,7 @@ static void assert_rejected(struct world *w, struct host *h, int status, const c
 
 /* ---- ids ---- */
 
-static void test_concurrent_joins_get_different_ids(void **state)
+TEST(test_concurrent_joins_get_different_ids)
 {
     struct world *w = *state;
     unsigned ids = 0;
@@ -224,7 +224,7 @@ static void test_concurrent_joins_get_different_ids(void **state)
     assert_string_equal(w->hosts[8].node->config.cluster_id, w->hosts[1].node->config.cluster_id);
 }
 
-static void test_unused_explicit_id_is_honoured(void **state)
+TEST(test_unused_explicit_id_is_honoured)
 {
     struct world *w = *state;
     assert_int_equal(join(w, with_id(joiner(w, 4, 1), 40)), 40);
@@ -232,9 +232,8 @@ static void test_unused_explicit_id_is_honoured(void **state)
 }
 
 /* The delays span the exchange, the first start and the activation. */
-static void test_crash_at_any_step_leaves_one_new_node(void **state)
+TEST_WITH(test_crash_at_any_step_leaves_one_new_node, NULL, NULL)
 {
-    (void)state;
     for (unsigned step = 0; step < 24; step++) {
         struct world *w = create_world(step + 1);
         found(w, 3);
@@ -251,7 +250,7 @@ static void test_crash_at_any_step_leaves_one_new_node(void **state)
     }
 }
 
-static void test_lost_response_gives_the_same_id_at_another_address(void **state)
+TEST(test_lost_response_gives_the_same_id_at_another_address)
 {
     struct world *w = *state;
     struct host *h = joiner(w, 4, 2);
@@ -267,7 +266,7 @@ static void test_lost_response_gives_the_same_id_at_another_address(void **state
     assert_string_equal(metadata_node(metadata_of(w, 5), 4)->peer_address, "n5:9292");
 }
 
-static void test_node_stays_joining_until_it_has_copied_the_metadata(void **state)
+TEST(test_node_stays_joining_until_it_has_copied_the_metadata)
 {
     struct world *w = *state;
     struct host *h = joiner(w, 4, 1);
@@ -287,7 +286,7 @@ static void test_node_stays_joining_until_it_has_copied_the_metadata(void **stat
     assert_int_equal(await_active(w, h), 4);
 }
 
-static void test_join_waits_for_a_controller_and_can_be_canceled(void **state)
+TEST(test_join_waits_for_a_controller_and_can_be_canceled)
 {
     struct world *w = *state;
     struct host *patient = joiner(w, 4, 1), *canceled = joiner(w, 5, 1);
@@ -307,7 +306,7 @@ static void test_join_waits_for_a_controller_and_can_be_canceled(void **state)
 
 /* ---- lost nodes ---- */
 
-static void test_node_with_lost_disk_at_a_new_address_needs_replaces(void **state)
+TEST(test_node_with_lost_disk_at_a_new_address_needs_replaces)
 {
     struct world *w = *state;
     crash(&w->hosts[3]); /* The links to it stay up for some seconds. */
@@ -337,7 +336,7 @@ static int expulsion_of(const struct host *h)
     return h->node->cluster != NULL ? peers_of(h->node->cluster)->expulsion : 0;
 }
 
-static void test_empty_founder_at_a_new_address_needs_replaces(void **state)
+TEST(test_empty_founder_at_a_new_address_needs_replaces)
 {
     struct world *w = *state;
     struct host *h = twin_of_3(w, 4);
@@ -354,7 +353,7 @@ static void test_empty_founder_at_a_new_address_needs_replaces(void **state)
     assert_int_equal(join(w, h), 3);
 }
 
-static void test_empty_founder_is_not_accepted_at_an_address_from_the_settings(void **state)
+TEST(test_empty_founder_is_not_accepted_at_an_address_from_the_settings)
 {
     struct world *w = *state;
     struct host *h = twin_of_3(w, 4);
@@ -368,7 +367,7 @@ static void test_empty_founder_is_not_accepted_at_an_address_from_the_settings(v
     assert_false(rpc_peer_is_up(w->hosts[1].node->rpc, 3));
 }
 
-static void test_empty_founder_adopts_the_cluster_id_after_peers_have_changed(void **state)
+TEST(test_empty_founder_adopts_the_cluster_id_after_peers_have_changed)
 {
     struct world *w = *state;
     struct host *h = twin_of_3(w, 4);
@@ -420,7 +419,7 @@ static bool empty_node_runs_only_replica(struct world *w, enum sabotage sabotage
     return consensus_group(h->node->consensus, raft_group_id) != NULL;
 }
 
-static void test_empty_node_yields_to_the_directory_with_an_only_replica(void **state)
+TEST(test_empty_node_yields_to_the_directory_with_an_only_replica)
 {
     struct world *w = *state;
     assert_false(empty_node_runs_only_replica(w, SABOTAGE_NONE));
@@ -461,7 +460,7 @@ static void start_3_without_its_replica(struct world *w, bool has_source)
     assert_int_equal(open_losses(w), 0);
 }
 
-static void test_empty_node_yields_while_no_other_replica_can_refill_it(void **state)
+TEST(test_empty_node_yields_while_no_other_replica_can_refill_it)
 {
     struct world *w = *state;
     start_3_without_its_replica(w, false);
@@ -474,7 +473,7 @@ static void test_empty_node_yields_while_no_other_replica_can_refill_it(void **s
     assert_int_equal(expulsion_of(former), 0);
 }
 
-static void test_refilled_node_keeps_its_id_only_while_it_runs(void **state)
+TEST(test_refilled_node_keeps_its_id_only_while_it_runs)
 {
     struct world *w = *state;
     start_3_without_its_replica(w, true);
@@ -491,7 +490,7 @@ static void test_refilled_node_keeps_its_id_only_while_it_runs(void **state)
     assert_int_equal(join(w, former), 3);
 }
 
-static void test_only_replica_that_was_created_on_a_stand_in_is_a_loss(void **state)
+TEST(test_only_replica_that_was_created_on_a_stand_in_is_a_loss)
 {
     struct world *w = *state;
     struct host *h = &w->hosts[3];
@@ -510,7 +509,7 @@ static void test_only_replica_that_was_created_on_a_stand_in_is_a_loss(void **st
                 metadata_topic(metadata_of(w, 1), "later")->partitions[0].raft_group_id);
 }
 
-static void test_empty_node_runs_an_only_replica_with_sabotage(void **state)
+TEST(test_empty_node_runs_an_only_replica_with_sabotage)
 {
     assert_true(empty_node_runs_only_replica(*state, SABOTAGE_LOSS_FORGOTTEN));
 }
@@ -522,7 +521,7 @@ static bool has_metadata_entries(const struct host *h)
 }
 
 /* The new disk receives the metadata log's members before it has an address book. */
-static void test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster(void **state)
+TEST(test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster)
 {
     struct world *w = *state;
     struct host *h = &w->hosts[3];
@@ -539,7 +538,7 @@ static void test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster(void
     RUN_UNTIL(w, is_ready(h));
 }
 
-static void test_node_with_lost_disk_is_recognized_by_its_address(void **state)
+TEST(test_node_with_lost_disk_is_recognized_by_its_address)
 {
     struct world *w = *state;
     struct host *h = joiner(w, 4, 1);
@@ -554,7 +553,7 @@ static void test_node_with_lost_disk_is_recognized_by_its_address(void **state)
     assert_int_equal(join(w, h), 5);
 }
 
-static void test_replaces_retires_the_node_and_its_id(void **state)
+TEST(test_replaces_retires_the_node_and_its_id)
 {
     struct world *w = *state;
     struct host *h = joiner(w, 4, 1);
@@ -583,12 +582,12 @@ static uint32_t id_after_retirement(struct world *w)
     return cluster_self(h->node->cluster);
 }
 
-static void test_retired_id_is_skipped(void **state)
+TEST(test_retired_id_is_skipped)
 {
     assert_int_equal(id_after_retirement(*state), 10);
 }
 
-static void test_retired_id_is_reused_with_sabotage(void **state)
+TEST(test_retired_id_is_reused_with_sabotage)
 {
     struct world *w = *state;
     for (unsigned i = 1; i <= 3; i++)
@@ -598,7 +597,7 @@ static void test_retired_id_is_reused_with_sabotage(void **state)
 
 /* ---- rejections ---- */
 
-static void test_conflicting_settings_are_rejected(void **state)
+TEST(test_conflicting_settings_are_rejected)
 {
     struct world *w = *state;
     struct host *h;
@@ -631,7 +630,7 @@ static int declare_encrypted_queue(struct world *w)
     return status;
 }
 
-static void test_encrypted_queue_needs_the_setting_on_every_node(void **state)
+TEST(test_encrypted_queue_needs_the_setting_on_every_node)
 {
     struct world *w = *state;
     for (unsigned i = 1; i <= 3; i++) {
@@ -649,7 +648,7 @@ static void test_encrypted_queue_needs_the_setting_on_every_node(void **state)
     assert_int_equal(join(w, h), 4);
 }
 
-static void test_node_must_support_the_level_that_an_upgrade_prepares(void **state)
+TEST(test_node_must_support_the_level_that_an_upgrade_prepares)
 {
     struct world *w = *state;
     struct cluster *controller = w->hosts[cluster_controller(w->hosts[1].node->cluster)].node->cluster;
@@ -691,7 +690,7 @@ static int join_with_protocols(struct world *w, uint32_t min, uint32_t max)
     return error;
 }
 
-static void test_join_changes_nothing_without_a_common_protocol(void **state)
+TEST(test_join_changes_nothing_without_a_common_protocol)
 {
     struct world *w = *state;
     assert_int_equal(join_with_protocols(w, 1, 1), ERR_UNSUPPORTED_VERSION); /* 1.0.0-rc.1 */
@@ -701,7 +700,7 @@ static void test_join_changes_nothing_without_a_common_protocol(void **state)
     assert_non_null(metadata_node(metadata_of(w, 1), 4));
 }
 
-static void test_level_is_not_raised_above_a_node_that_has_joined(void **state)
+TEST(test_level_is_not_raised_above_a_node_that_has_joined)
 {
     struct world *w = *state;
     Flotilla__RaiseFeatureLevel raise = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
@@ -716,7 +715,7 @@ static void test_level_is_not_raised_above_a_node_that_has_joined(void **state)
                      ERR_UPGRADE_BLOCKED);
 }
 
-static void test_full_cluster_rejects_a_node(void **state)
+TEST_WITH(test_full_cluster_rejects_a_node, set_up_empty, tear_down)
 {
     struct world *w = *state;
     found(w, 1);
@@ -732,7 +731,7 @@ static void test_full_cluster_rejects_a_node(void **state)
     assert_rejected(w, with_id(h, CLUSTER_HOSTS_MAX + 1), ERR_TOO_LARGE, "limit nodes is reached");
 }
 
-static void test_plain_text_join_cannot_bypass_access_control(void **state)
+TEST(test_plain_text_join_cannot_bypass_access_control)
 {
     struct world *w = *state;
     w->hosts[1].node->cluster->options.accepts_plaintext_joins = false;
@@ -759,7 +758,7 @@ static bool single_node_accepts_local_guest(struct world *w, unsigned i, enum ac
     return rpc_peer_is_up(guest, 1);
 }
 
-static void test_plain_text_guest_cannot_bypass_access_control(void **state)
+TEST_WITH(test_plain_text_guest_cannot_bypass_access_control, set_up_empty, tear_down)
 {
     struct world *w = *state;
     assert_true(single_node_accepts_local_guest(w, 1, ACCESS_PERMISSIVE));
@@ -768,7 +767,7 @@ static void test_plain_text_guest_cannot_bypass_access_control(void **state)
 
 /* ---- the data directory decides ---- */
 
-static void test_restart_needs_no_member_and_no_settings(void **state)
+TEST(test_restart_needs_no_member_and_no_settings)
 {
     struct world *w = *state;
     struct host *h = &w->hosts[4];
@@ -786,7 +785,7 @@ static void test_restart_needs_no_member_and_no_settings(void **state)
     assert_int_equal(start(h), ERR_CLUSTER_MISMATCH);
 }
 
-static void test_founder_starts_with_other_addresses_or_with_join(void **state)
+TEST(test_founder_starts_with_other_addresses_or_with_join)
 {
     struct world *w = *state;
     crash(&w->hosts[2]);
@@ -796,7 +795,7 @@ static void test_founder_starts_with_other_addresses_or_with_join(void **state)
     assert_int_equal(join(w, joiner(w, 2, 1)), 2);
 }
 
-static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **state)
+TEST_WITH(test_single_nodes_get_different_cluster_ids_and_cannot_merge, set_up_empty, tear_down)
 {
     struct world *w = *state;
     struct host *first = &w->hosts[1], *second = &w->hosts[2];
@@ -815,12 +814,9 @@ static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **
     assert_string_equal(second->node->config.cluster_id, id);
 }
 
-#define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up_three, tear_down)
-#define TEST_EMPTY(name) cmocka_unit_test_setup_teardown(name, set_up_empty, tear_down)
-
 /* Follows "Move all nodes at once" in docs/how-to/nodes.md. Node 4 lists only itself and node 1.
  */
-static void test_joined_node_is_found_after_all_nodes_have_moved(void **state)
+TEST(test_joined_node_is_found_after_all_nodes_have_moved)
 {
     struct world *w = *state;
     assert_int_equal(join(w, joiner(w, 4, 1)), 4);
@@ -842,7 +838,7 @@ static void test_joined_node_is_found_after_all_nodes_have_moved(void **state)
         RUN_UNTIL(w, is_ready(&w->hosts[i]) && cluster_node_alive(w->hosts[i].node->cluster, 4));
 }
 
-static void test_node_joins_although_it_cannot_reach_the_controller(void **state)
+TEST(test_node_joins_although_it_cannot_reach_the_controller)
 {
     struct world *w = *state;
     uint32_t controller = cluster_controller(w->hosts[1].node->cluster);
@@ -853,44 +849,4 @@ static void test_node_joins_although_it_cannot_reach_the_controller(void **state
     RUN_UNTIL(w, is_ready(h));
     assert_int_equal(cluster_controller(h->node->cluster), controller);
     assert_int_not_equal(rpc_peer_relay(h->node->rpc, controller), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_concurrent_joins_get_different_ids),
-        TEST(test_unused_explicit_id_is_honoured),
-        cmocka_unit_test(test_crash_at_any_step_leaves_one_new_node),
-        TEST(test_lost_response_gives_the_same_id_at_another_address),
-        TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
-        TEST(test_join_waits_for_a_controller_and_can_be_canceled),
-        TEST(test_node_with_lost_disk_at_a_new_address_needs_replaces),
-        TEST(test_empty_founder_at_a_new_address_needs_replaces),
-        TEST(test_empty_founder_is_not_accepted_at_an_address_from_the_settings),
-        TEST(test_empty_founder_adopts_the_cluster_id_after_peers_have_changed),
-        TEST(test_empty_node_yields_to_the_directory_with_an_only_replica),
-        TEST(test_empty_node_yields_while_no_other_replica_can_refill_it),
-        TEST(test_refilled_node_keeps_its_id_only_while_it_runs),
-        TEST(test_only_replica_that_was_created_on_a_stand_in_is_a_loss),
-        TEST(test_empty_node_runs_an_only_replica_with_sabotage),
-        TEST(test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster),
-        TEST(test_node_with_lost_disk_is_recognized_by_its_address),
-        TEST(test_replaces_retires_the_node_and_its_id),
-        TEST(test_retired_id_is_skipped),
-        TEST(test_retired_id_is_reused_with_sabotage),
-        TEST(test_conflicting_settings_are_rejected),
-        TEST(test_encrypted_queue_needs_the_setting_on_every_node),
-        TEST(test_node_must_support_the_level_that_an_upgrade_prepares),
-        TEST(test_join_changes_nothing_without_a_common_protocol),
-        TEST(test_level_is_not_raised_above_a_node_that_has_joined),
-        TEST_EMPTY(test_full_cluster_rejects_a_node),
-        TEST(test_plain_text_join_cannot_bypass_access_control),
-        TEST_EMPTY(test_plain_text_guest_cannot_bypass_access_control),
-        TEST(test_restart_needs_no_member_and_no_settings),
-        TEST(test_joined_node_is_found_after_all_nodes_have_moved),
-        TEST(test_node_joins_although_it_cannot_reach_the_controller),
-        TEST(test_founder_starts_with_other_addresses_or_with_join),
-        TEST_EMPTY(test_single_nodes_get_different_cluster_ids_and_cannot_merge),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

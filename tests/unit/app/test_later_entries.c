@@ -8,10 +8,8 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define BYTES(...)    (const unsigned char[]){__VA_ARGS__}, sizeof((unsigned char[]){__VA_ARGS__})
 #define UNKNOWN_FIELD 0xf8, 0x7f, 1 /* The protobuf field 2047. */
@@ -156,16 +154,14 @@ static void check_entry(const struct later_data *entry, unsigned nodes)
     close_cluster();
 }
 
-static void test_later_entry_stops_the_replica_at_each_start(void **state)
+TEST(test_later_entry_stops_the_replica_at_each_start)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof entries / sizeof *entries; i++)
         check_entry(&entries[i], 1);
 }
 
-static void test_later_command_is_replicated_and_stops_the_followers(void **state)
+TEST(test_later_command_is_replicated_and_stops_the_followers)
 {
-    (void)state;
     check_entry(&entries[0], 3);
 }
 
@@ -191,9 +187,8 @@ static void extend_snapshot(struct raft_group *g, const struct later_data *data)
     bytes_close(&packed);
 }
 
-static void test_later_snapshot_is_not_loaded(void **state)
+TEST(test_later_snapshot_is_not_loaded)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++) {
         struct raft_group *g = open_partition(1);
         take_snapshot(g);
@@ -225,20 +220,8 @@ static void check_snapshot_from_leader(const struct later_data *data)
     close_cluster();
 }
 
-static void test_later_snapshot_from_the_leader_stops_only_the_follower(void **state)
+TEST(test_later_snapshot_from_the_leader_stops_only_the_follower)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof snapshots / sizeof *snapshots; i++)
         check_snapshot_from_leader(&snapshots[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_later_entry_stops_the_replica_at_each_start),
-        cmocka_unit_test(test_later_command_is_replicated_and_stops_the_followers),
-        cmocka_unit_test(test_later_snapshot_is_not_loaded),
-        cmocka_unit_test(test_later_snapshot_from_the_leader_stops_only_the_follower),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

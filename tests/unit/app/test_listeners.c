@@ -6,12 +6,10 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SETTLE_S = 3 };
 
@@ -76,12 +74,13 @@ static void open_cluster(void (*adjust)(struct node_config *config))
     settle();
 }
 
-static int close_cluster(void **state)
+static int close_cluster(void **)
 {
-    (void)state;
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, close_cluster);
 
 static void open_kafka(struct kafka_client *c, uint32_t node, const struct network *network)
 {
@@ -206,9 +205,8 @@ static const char *problem_of(uint32_t node, const char *code)
 
 /* ---- tests ---- */
 
-static void test_kafka_responses_use_the_listener_of_the_connection(void **state)
+TEST(test_kafka_responses_use_the_listener_of_the_connection)
 {
-    (void)state;
     open_cluster(both_networks);
     uint32_t follower = leader_of_partition_0() % NODES + 1;
     for (unsigned i = 0; i < 2; i++) {
@@ -222,9 +220,8 @@ static void test_kafka_responses_use_the_listener_of_the_connection(void **state
     }
 }
 
-static void test_describe_configs_reports_the_listener_of_the_connection(void **state)
+TEST(test_describe_configs_reports_the_listener_of_the_connection)
 {
-    (void)state;
     const char *const expected[] = {"PLAINTEXT://pod-1:9101", "PLAINTEXT://[2001:db8::1]:31101"};
     struct kafka_string key = kafka_string_of("advertised.listeners");
     struct kafka_describe_configs_request_resource broker = {.resource_type = 4,
@@ -244,9 +241,8 @@ static void test_describe_configs_reports_the_listener_of_the_connection(void **
     }
 }
 
-static void test_native_responses_use_the_listener_of_the_connection(void **state)
+TEST(test_native_responses_use_the_listener_of_the_connection)
 {
-    (void)state;
     open_cluster(both_networks);
     for (unsigned i = 0; i < 2; i++) {
         Flotilla__ClusterStatusRequest request = FLOTILLA__CLUSTER_STATUS_REQUEST__INIT;
@@ -285,9 +281,8 @@ static void one_node_inside_only(struct node_config *config)
 
 /* The test removes the listener from each node in turn, so it covers the leader, the coordinator and the
  * controller. */
-static void test_node_is_hidden_from_clients_of_listener_that_it_lacks(void **state)
+TEST_WITH(test_node_is_hidden_from_clients_of_listener_that_it_lacks, NULL, NULL)
 {
-    (void)state;
     unsigned hidden_leaders = 0, hidden_coordinators = 0;
     for (lacking_node = 1; lacking_node <= NODES; lacking_node++) {
         struct kafka_metadata_response response;
@@ -321,9 +316,8 @@ static void test_node_is_hidden_from_clients_of_listener_that_it_lacks(void **st
     assert_true(hidden_leaders > 0 && hidden_coordinators > 0);
 }
 
-static void test_listener_changes_are_published_after_restart(void **state)
+TEST(test_listener_changes_are_published_after_restart)
 {
-    (void)state;
     open_cluster(inside_only);
     for (uint32_t node = 1; node <= NODES; node++) {
         restart_with(node, both_networks);
@@ -344,9 +338,8 @@ static void same_address(struct node_config *config)
     config->listeners.items[0].advertised.address.port = (uint16_t)(inside.native_advertised + id);
 }
 
-static void test_nodes_that_advertise_the_same_address_report_each_other(void **state)
+TEST_WITH(test_nodes_that_advertise_the_same_address_report_each_other, NULL, NULL)
 {
-    (void)state;
     open_cluster(same_address);
     assert_non_null(strstr(problem_of(1, "address_conflict"), "pod-1:9101, and so does node 3"));
     assert_non_null(strstr(problem_of(3, "address_conflict"), "pod-1:9101, and so does node 1"));
@@ -362,9 +355,8 @@ static void two_connections(struct node_config *config)
     config->max_connections = 2;
 }
 
-static void test_max_connections_applies_to_all_listeners_together(void **state)
+TEST(test_max_connections_applies_to_all_listeners_together)
 {
-    (void)state;
     struct client first, second;
     struct kafka_client rejected, accepted;
     local_nodes_open_simulated(&cluster, 1, 1, two_connections);
@@ -388,26 +380,9 @@ static void native_only(struct node_config *config)
     add_listener(config, &inside, PROTOCOL_NATIVE);
 }
 
-static void test_protocol_without_a_listener_is_not_started(void **state)
+TEST(test_protocol_without_a_listener_is_not_started)
 {
-    (void)state;
     open_cluster(native_only);
     assert_int_equal(node_kafka_port(cluster.nodes[0]), 0);
     assert_null(server_slot(&cluster.nodes[0]->server, "kafka")->connection_state);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_kafka_responses_use_the_listener_of_the_connection, close_cluster),
-        cmocka_unit_test_teardown(test_describe_configs_reports_the_listener_of_the_connection,
-                                  close_cluster),
-        cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_cluster),
-        cmocka_unit_test(test_node_is_hidden_from_clients_of_listener_that_it_lacks),
-        cmocka_unit_test_teardown(test_listener_changes_are_published_after_restart, close_cluster),
-        cmocka_unit_test(test_nodes_that_advertise_the_same_address_report_each_other),
-        cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_cluster),
-        cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_cluster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,13 +10,11 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, VICTIM = 2, SETTLE_MS = 8000, BATCH_RECORDS = 5 };
 
@@ -133,6 +131,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
 static void check_error_lasts_until_acceptance(const char *loss, const char *acceptance)
 {
     expect("listLosses", loss);
@@ -162,17 +162,15 @@ static void lose_tails(unsigned nodes)
     run_for(SETTLE_MS);
 }
 
-static void test_lost_tails_of_most_replicas_are_one_loss(void **state)
+TEST(test_lost_tails_of_most_replicas_are_one_loss)
 {
-    (void)state;
     lose_tails(NODES - 1);
     expect("listLosses", "'total':1");
     check_error_lasts_until_acceptance("'kind':'uncertain_tail'", "{'id': 1, 'revision': 1}");
 }
 
-static void test_lost_tails_of_all_replicas_are_not_reported_twice(void **state)
+TEST(test_lost_tails_of_all_replicas_are_not_reported_twice)
 {
-    (void)state;
     lose_tails(NODES);
     expect("listLosses", "'kind':'tail'");
     assert_int_equal(call("acceptLoss", "{'id': 1, 'revision': 1}"), 0);
@@ -181,9 +179,8 @@ static void test_lost_tails_of_all_replicas_are_not_reported_twice(void **state)
     expect("listLosses", "'total':1");
 }
 
-static void test_each_replaced_disk_of_an_only_replica_is_a_loss(void **state)
+TEST(test_each_replaced_disk_of_an_only_replica_is_a_loss)
 {
-    (void)state;
     CREATE("[3]");
     replace_disk();
     assert_int_equal(call("acceptLoss", "{'id': 1, 'revision': 2}"), ERR_CONFLICT);
@@ -194,18 +191,16 @@ static void test_each_replaced_disk_of_an_only_replica_is_a_loss(void **state)
 }
 
 /* Shows that the test above depends on the replica's report. */
-static void test_replaced_disk_with_forgotten_loss_looks_healthy(void **state)
+TEST(test_replaced_disk_with_forgotten_loss_looks_healthy)
 {
-    (void)state;
     CREATE("[3]");
     sabotage = SABOTAGE_LOSS_FORGOTTEN;
     replace_disk();
     expect("getCluster", "'healthy':true");
 }
 
-static void test_replaced_disk_of_one_of_three_replicas_is_no_loss(void **state)
+TEST(test_replaced_disk_of_one_of_three_replicas_is_no_loss)
 {
-    (void)state;
     CREATE("[3, 1, 2]");
     replace_disk();
     expect("listLosses", "'total':0");
@@ -220,18 +215,16 @@ static void lose_end_of_log(void)
     run_for(2 * SETTLE_MS);
 }
 
-static void test_only_replica_that_continues_with_an_unknown_end_is_a_loss(void **state)
+TEST(test_only_replica_that_continues_with_an_unknown_end_is_a_loss)
 {
-    (void)state;
     CREATE("[3]");
     lose_end_of_log();
     check_error_lasts_until_acceptance("t/0 has lost its records from offset 5 on",
                                        "{'id': 1, 'revision': 1}");
 }
 
-static void test_cut_whose_report_has_not_committed_is_reported_after_a_restart(void **state)
+TEST(test_cut_whose_report_has_not_committed_is_reported_after_a_restart)
 {
-    (void)state;
     CREATE("[3]");
     cluster.nodes[VICTIM]->env->sabotage = SABOTAGE_LOSS_FORGOTTEN;
     lose_end_of_log();
@@ -244,9 +237,8 @@ static void test_cut_whose_report_has_not_committed_is_reported_after_a_restart(
     assert_int_equal(journal_get_cut(cluster.nodes[VICTIM]->journal, victim_group()->id).id, 0);
 }
 
-static void test_loss_that_does_not_fit_is_an_error_and_appears_later(void **state)
+TEST(test_loss_that_does_not_fit_is_an_error_and_appears_later)
 {
-    (void)state;
     for (int i = 0; i < NODES; i++)
         limit_override(cluster.nodes[i]->env, LIMIT_LOSSES, 1);
     CREATE("[3]");
@@ -261,9 +253,8 @@ static void test_loss_that_does_not_fit_is_an_error_and_appears_later(void **sta
     expect("listLosses", "'id':2,'revision':1,'state':'open'");
 }
 
-static void test_repaired_corruption_raises_an_alert(void **state)
+TEST(test_repaired_corruption_raises_an_alert)
 {
-    (void)state;
     CREATE("[3, 1, 2]");
     corrupt_second_batch();
     run_for(60000);
@@ -275,11 +266,10 @@ static void test_repaired_corruption_raises_an_alert(void **state)
     assert_true(local_nodes_metric(&cluster, 0, "flotilla_corruptions_total") == 0);
 }
 
-static void test_corrupt_file_that_a_start_restores_raises_an_alert(void **state)
+TEST(test_corrupt_file_that_a_start_restores_raises_an_alert)
 {
     static const char *const files[] = {"journal", "journal.copy", "identity", "identity.copy"};
     char path[512];
-    (void)state;
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         local_nodes_kill_node(&cluster, VICTIM);
         snprintf(path, sizeof path, "%.400s/%s", cluster.configs[VICTIM].data_dir, files[i]);
@@ -291,9 +281,8 @@ static void test_corrupt_file_that_a_start_restores_raises_an_alert(void **state
     }
 }
 
-static void test_alert_for_corruption_lasts_its_period_across_restarts(void **state)
+TEST(test_alert_for_corruption_lasts_its_period_across_restarts)
 {
-    (void)state;
     CREATE("[3, 1, 2]");
     corrupt_second_batch();
     restart_victim();
@@ -310,23 +299,4 @@ static void test_alert_for_corruption_lasts_its_period_across_restarts(void **st
     assert_true(local_nodes_metric(&cluster, VICTIM, "flotilla_corruption_recent") == 1);
     run_for(60000);
     assert_true(local_nodes_metric(&cluster, VICTIM, "flotilla_corruption_recent") == 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_lost_tails_of_most_replicas_are_one_loss),
-        TEST(test_lost_tails_of_all_replicas_are_not_reported_twice),
-        TEST(test_each_replaced_disk_of_an_only_replica_is_a_loss),
-        TEST(test_replaced_disk_with_forgotten_loss_looks_healthy),
-        TEST(test_replaced_disk_of_one_of_three_replicas_is_no_loss),
-        TEST(test_only_replica_that_continues_with_an_unknown_end_is_a_loss),
-        TEST(test_cut_whose_report_has_not_committed_is_reported_after_a_restart),
-        TEST(test_loss_that_does_not_fit_is_an_error_and_appears_later),
-        TEST(test_alert_for_corruption_lasts_its_period_across_restarts),
-        TEST(test_repaired_corruption_raises_an_alert),
-        TEST(test_corrupt_file_that_a_start_restores_raises_an_alert),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,13 +10,11 @@
 #include "node/env/linux/production.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SURVIVOR = 2, RECORDS = 20, MS = 1000000, TIMEOUT_MS = 20000 };
 
@@ -172,6 +170,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
 static void write_and_kill_all(void)
 {
     write_records(0, "kept", topic_id, 0, "kept", 1);
@@ -192,9 +192,8 @@ static void recover_from_survivor(void)
 
 /* ---- wiped nodes ---- */
 
-static void test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down(void **state)
+TEST(test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down)
 {
-    (void)state;
     write_and_kill_all();
     wipe(0);
     wipe(1);
@@ -214,10 +213,9 @@ static void assert_no_mark(void *data, uint64_t group_id)
     assert_int_equal(state.mark, JOURNAL_MARK_NONE);
 }
 
-static void test_force_recover_has_no_further_effect_after_recovery(void **state)
+TEST(test_force_recover_has_no_further_effect_after_recovery)
 {
     uint8_t id[16];
-    (void)state;
     create(SURVIVOR, "moved", NODES, 1, id);
     const struct topic_meta *topic =
         metadata_topic_by_id(cluster_metadata(cluster.nodes[SURVIVOR]->cluster), id);
@@ -232,9 +230,8 @@ static void test_force_recover_has_no_further_effect_after_recovery(void **state
     assert_records("kept", topic_id, 0, "kept");
 }
 
-static void test_force_recover_waits_while_a_peer_is_down(void **state)
+TEST(test_force_recover_waits_while_a_peer_is_down)
 {
-    (void)state;
     write_and_kill_all();
     wipe(0);
     assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_RECOVER), 0);
@@ -243,9 +240,8 @@ static void test_force_recover_waits_while_a_peer_is_down(void **state)
     assert_no_controller_for_long();
 }
 
-static void test_force_bootstrap_forms_cluster_while_a_peer_is_down(void **state)
+TEST(test_force_bootstrap_forms_cluster_while_a_peer_is_down)
 {
-    (void)state;
     kill_all();
     for (unsigned i = 0; i < NODES; i++)
         wipe(i);
@@ -256,9 +252,8 @@ static void test_force_bootstrap_forms_cluster_while_a_peer_is_down(void **state
     await_all_ready();
 }
 
-static void test_force_bootstrap_waits_if_a_peer_holds_data(void **state)
+TEST(test_force_bootstrap_waits_if_a_peer_holds_data)
 {
-    (void)state;
     write_and_kill_all();
     wipe(0);
     wipe(1);
@@ -269,10 +264,9 @@ static void test_force_bootstrap_waits_if_a_peer_holds_data(void **state)
     assert_no_controller_for_long();
 }
 
-static void test_repair_commands_reject_wrong_data_directory(void **state)
+TEST(test_repair_commands_reject_wrong_data_directory)
 {
     struct error error;
-    (void)state;
     assert_int_equal(repair_command_run(local_nodes_env(&cluster, 0), &cluster.configs[0],
                                         REPAIR_FORCE_RECOVER, NULL, &error),
                      ERR_LOCKED);
@@ -284,11 +278,10 @@ static void test_repair_commands_reject_wrong_data_directory(void **state)
 
 /* The new cluster reuses the survivor's terms and Raft group ids, and then deletes a topic with those ids.
  * The survivor must not erase its own partitions because of that. */
-static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **state)
+TEST(test_node_keeps_its_files_after_its_peers_force_bootstrap)
 {
     struct client c;
     uint8_t other[16];
-    (void)state;
     write_and_kill_all();
     wipe(0);
     wipe(1);
@@ -309,11 +302,10 @@ static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **sta
 }
 
 /* Its restarts give the empty cluster the higher terms. */
-static void test_original_disks_return_one_by_one_to_an_empty_cluster(void **state)
+TEST(test_original_disks_return_one_by_one_to_an_empty_cluster)
 {
     static const char *const names[NODES] = {"shelf1", "shelf2", "shelf3"};
     uint8_t other[16];
-    (void)state;
     write_and_kill_all();
     for (unsigned i = 0; i < NODES; i++) {
         backups[i] = sim_host_create(cluster.sim, names[i]);
@@ -395,26 +387,23 @@ static void contradict_partition(unsigned other_batches)
     assert_int_not_equal(recorded_fork(), METADATA_GROUP_ID);
 }
 
-static void test_replica_stays_stopped_across_restart_after_its_peers_roll_back(void **state)
+TEST(test_replica_stays_stopped_across_restart_after_its_peers_roll_back)
 {
-    (void)state;
     contradict_partition(0);
     recover_from_survivor();
 }
 
 /* The leader has compacted the conflicting entries, so it sends a snapshot instead. */
-static void test_replica_stops_when_snapshot_conflicts_with_its_committed_records(void **state)
+TEST(test_replica_stops_when_snapshot_conflicts_with_its_committed_records)
 {
-    (void)state;
     for (unsigned i = 0; i < SURVIVOR; i++)
         cluster.configs[i].entry_memory_bytes = 16 << 10;
     contradict_partition(200);
     recover_from_survivor();
 }
 
-static void test_discarded_replica_is_refilled_by_its_leader(void **state)
+TEST(test_discarded_replica_is_refilled_by_its_leader)
 {
-    (void)state;
     contradict_partition(1);
     local_nodes_kill_node(&cluster, SURVIVOR);
     assert_int_equal(run_command(SURVIVOR, REPAIR_DISCARD_STOPPED), 0);
@@ -433,9 +422,8 @@ static void test_discarded_replica_is_refilled_by_its_leader(void **state)
 
 /* An election follows the backup both before and after the rollback, so the conflicting entries have the same
  * indexes and terms. */
-static void test_replica_stops_when_rolled_back_peers_reuse_its_terms(void **state)
+TEST(test_replica_stops_when_rolled_back_peers_reuse_its_terms)
 {
-    (void)state;
     back_up_majority();
     kill_all();
     roll_back_majority();
@@ -449,10 +437,9 @@ static void test_replica_stops_when_rolled_back_peers_reuse_its_terms(void **sta
 }
 
 /* The rolled-back nodes do not know the topic, and one of its partitions exists only on the survivor. */
-static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
+TEST(test_metadata_rollback_keeps_only_replica_of_partition)
 {
     uint8_t single[16], other[16];
-    (void)state;
     back_up_majority();
     create(0, "single", NODES, 1, single);
     const struct topic_meta *topic = metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "single");
@@ -502,10 +489,9 @@ static void assert_only_replicas_have_jumped(const uint8_t id[16], uint32_t spar
 }
 
 /* Two partitions fork, and no other node has seen the records of the only replicas. */
-static void test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes(void **state)
+TEST(test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes)
 {
     uint8_t single[16], second[16];
-    (void)state;
     create(0, "single", NODES, 1, single);
     create(0, "second", 1, NODES, second);
     run_for(15000);
@@ -528,10 +514,9 @@ static void test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes(void **
 }
 
 /* A node that has committed the contradicted entries since its start can be the copy itself. */
-static void test_fork_since_start_casts_doubt_on_its_reporter(void **state)
+TEST(test_fork_since_start_casts_doubt_on_its_reporter)
 {
     uint8_t single[16];
-    (void)state;
     create(0, "single", NODES, 1, single);
     run_for(15000);
     back_up_majority();
@@ -554,10 +539,9 @@ static void test_fork_since_start_casts_doubt_on_its_reporter(void **state)
 
 /* ---- missing files ---- */
 
-static void test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory(void **state)
+TEST(test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory)
 {
     char path[128];
-    (void)state;
     uint64_t group =
         metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
     write_and_kill_all();
@@ -578,11 +562,10 @@ static void test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_direc
     assert_records("kept", topic_id, 0, "kept");
 }
 
-static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **state)
+TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica)
 {
     const char *loss = "the only replica of this partition is on this node's former disk";
     uint8_t single[16];
-    (void)state;
     create(0, "single", NODES, 1, single);
     restart(0);
     await_all_ready();
@@ -645,19 +628,17 @@ static void assert_former_directory_waits_for_witness(const uint8_t single[16], 
     assert_records("kept", topic_id, 0, "kept");
 }
 
-static void test_former_directory_does_not_vote_if_a_peer_knows_its_successor(void **state)
+TEST(test_former_directory_does_not_vote_if_a_peer_knows_its_successor)
 {
     uint8_t single[16];
-    (void)state;
     uint32_t partition = supersede_directory(single);
     assert_former_directory_waits_for_witness(single, partition);
 }
 
-static void test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor(void **state)
+TEST(test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor)
 {
     uint8_t single[16];
     char path[128];
-    (void)state;
     uint32_t partition = supersede_directory(single);
 
     snprintf(path, sizeof path, "%s/%u/addresses", cluster.directory, BEHIND + 1);
@@ -668,11 +649,10 @@ static void test_accepted_former_directory_does_not_vote_although_no_peer_knows_
 }
 
 /* The metadata has a leader, so only the marks of the partitions keep their replicas from voting. */
-static void test_former_directory_does_not_vote_in_a_partition_before_its_repair(void **state)
+TEST(test_former_directory_does_not_vote_in_a_partition_before_its_repair)
 {
     uint8_t single[16];
     struct journal_group kept;
-    (void)state;
     (void)supersede_directory(single);
     start_majority();
     await_reason(WITNESS, NULL);
@@ -811,36 +791,32 @@ static void assert_successor_withdraws_loss(struct single *s, int64_t offset)
     assert_single_ends_with(s, offset, "successor");
 }
 
-static void test_only_replica_that_successor_restarted_is_a_loss_and_skips_offsets(void **state)
+TEST(test_only_replica_that_successor_restarted_is_a_loss_and_skips_offsets)
 {
     struct single s = {0};
-    (void)state;
     assert_acceptance_skips_offsets(&s, return_after_accepted_loss(&s));
 }
 
-static void test_only_replica_that_successor_restarted_returns_with_it(void **state)
+TEST(test_only_replica_that_successor_restarted_returns_with_it)
 {
     struct single s = {0};
-    (void)state;
     assert_successor_withdraws_loss(&s, return_after_accepted_loss(&s));
 }
 
-static void test_only_replica_that_successor_created_is_a_loss_and_skips_offsets(void **state)
+TEST(test_only_replica_that_successor_created_is_a_loss_and_skips_offsets)
 {
     struct single s = {0};
-    (void)state;
     assert_acceptance_skips_offsets(&s, return_after_creation(&s));
 }
 
-static void test_only_replica_that_successor_created_returns_with_it(void **state)
+TEST(test_only_replica_that_successor_created_returns_with_it)
 {
     struct single s = {0};
-    (void)state;
     assert_successor_withdraws_loss(&s, return_after_creation(&s));
 }
 
 /* This test uses the real event loop, where no other activity would wake a command that waits forever. */
-static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
+TEST_WITH(test_repair_commands_do_not_hang_on_idle_event_loop, local_nodes_set_up_one, local_nodes_tear_down)
 {
     struct local_nodes *f = *state;
     struct error error;
@@ -852,38 +828,4 @@ static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
                      ERR_NOT_FOUND);
     assert_int_equal(repair_command_run(env, &f->configs[0], REPAIR_FORCE_RECOVER, NULL, &error), 0);
     env_destroy(env);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down),
-        TEST(test_force_recover_has_no_further_effect_after_recovery),
-        TEST(test_force_recover_waits_while_a_peer_is_down),
-        TEST(test_force_bootstrap_forms_cluster_while_a_peer_is_down),
-        TEST(test_force_bootstrap_waits_if_a_peer_holds_data),
-        TEST(test_repair_commands_reject_wrong_data_directory),
-        TEST(test_node_keeps_its_files_after_its_peers_force_bootstrap),
-        TEST(test_original_disks_return_one_by_one_to_an_empty_cluster),
-        TEST(test_replica_stays_stopped_across_restart_after_its_peers_roll_back),
-        TEST(test_replica_stops_when_snapshot_conflicts_with_its_committed_records),
-        TEST(test_discarded_replica_is_refilled_by_its_leader),
-        TEST(test_replica_stops_when_rolled_back_peers_reuse_its_terms),
-        TEST(test_metadata_rollback_keeps_only_replica_of_partition),
-        TEST(test_fork_reveals_loss_of_only_replicas_on_rolled_back_nodes),
-        TEST(test_fork_since_start_casts_doubt_on_its_reporter),
-        TEST(test_partition_waits_for_its_last_copy_when_two_nodes_lose_its_directory),
-        TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica),
-        TEST(test_former_directory_does_not_vote_if_a_peer_knows_its_successor),
-        TEST(test_accepted_former_directory_does_not_vote_although_no_peer_knows_its_successor),
-        TEST(test_former_directory_does_not_vote_in_a_partition_before_its_repair),
-        TEST(test_only_replica_that_successor_restarted_is_a_loss_and_skips_offsets),
-        TEST(test_only_replica_that_successor_restarted_returns_with_it),
-        TEST(test_only_replica_that_successor_created_is_a_loss_and_skips_offsets),
-        TEST(test_only_replica_that_successor_created_returns_with_it),
-        cmocka_unit_test_setup_teardown(test_repair_commands_do_not_hang_on_idle_event_loop,
-                                        local_nodes_set_up_one, local_nodes_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

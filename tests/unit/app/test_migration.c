@@ -10,11 +10,9 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, RECORDS = 400, KEYS = 40, VALUE_SIZE = 400, PENDING = 1, WAIT_MS = 120000 };
 #define MS UINT64_C(1000000)
@@ -316,9 +314,8 @@ static bool is_cleaned(unsigned node)
 
 /* ---- tests ---- */
 
-static void test_replicas_match_source_after_faults_and_compaction(void **state)
+TEST(test_replicas_match_source_after_faults_and_compaction)
 {
-    (void)state;
     const uint64_t seeds = getenv("SEEDS") != NULL ? strtoull(getenv("SEEDS"), NULL, 10) : 4;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
@@ -344,9 +341,8 @@ static void test_replicas_match_source_after_faults_and_compaction(void **state)
     }
 }
 
-static void test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once(void **state)
+TEST(test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once)
 {
-    (void)state;
     open_cluster(1, "'retention.ms': '-1'");
     copy_until(offsets[10]);
     cut_over();
@@ -358,10 +354,9 @@ static void test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once(voi
     local_nodes_close(cluster);
 }
 
-static void test_checker_detects_sabotages(void **state)
+TEST(test_checker_detects_sabotages)
 {
     static const enum sabotage sabotages[] = {SABOTAGE_COPY_MISPLACED, SABOTAGE_MIGRATION_UNGUARDED};
-    (void)state;
     for (size_t i = 0; i < sizeof sabotages / sizeof sabotages[0]; i++) {
         open_cluster(1, "'retention.ms': '-1'");
         copy_until(offsets[10]);
@@ -372,13 +367,12 @@ static void test_checker_detects_sabotages(void **state)
     }
 }
 
-static void test_other_producers_and_retention_wait_for_cutover(void **state)
+TEST(test_other_producers_and_retention_wait_for_cutover)
 {
     struct test_producer producer;
     struct test_publisher *publisher = memory_zalloc(sizeof *publisher);
     struct visitor visitor;
     int status = PENDING;
-    (void)state;
     open_cluster(1, "'retention.ms': '60000'");
     copy_until(offsets[10]);
     assert_int_equal(produce_ordinary(), ERR_MIGRATING);
@@ -462,9 +456,8 @@ static int commit_copied_offset(void)
     return status;
 }
 
-static void test_consumer_of_source_is_never_sent_back(void **state)
+TEST(test_consumer_of_source_is_never_sent_back)
 {
-    (void)state;
     open_cluster(1, "'retention.ms': '-1'");
     copy_until(offsets[10]);
     assert_true(partition_leader_term(replica(leader())) > MIGRATION_FIRST_EPOCH);
@@ -484,11 +477,10 @@ static void on_listed(struct list_offset_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_lookups_and_attached_queue_skip_gaps(void **state)
+TEST(test_lookups_and_attached_queue_skip_gaps)
 {
     struct test_receiver *receiver = memory_zalloc(sizeof *receiver);
     struct visitor visitor;
-    (void)state;
     open_cluster(1, "'cleanup.policy': 'compact'");
     visitor_init(&visitor, cluster, 0, NULL);
     const uint64_t queue_id = visitor_declare(&visitor, "q", "topic=t");
@@ -526,11 +518,10 @@ static void open_with_archive(uint64_t seed, struct sim_bucket *bucket)
     run(3000);
 }
 
-static void test_restored_cluster_continues_migration(void **state)
+TEST(test_restored_cluster_continues_migration)
 {
     struct sim_bucket *bucket = sim_bucket_create();
     struct client c;
-    (void)state;
     open_with_archive(1, bucket);
     create_source_and_topic("'retention.ms': '-1'");
     copy_until(offsets[RECORDS - 50]);
@@ -548,18 +539,4 @@ static void test_restored_cluster_continues_migration(void **state)
     assert_replicas_match(false, RECORDS);
     local_nodes_close(cluster);
     sim_bucket_destroy(bucket);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_replicas_match_source_after_faults_and_compaction),
-        cmocka_unit_test(test_replica_that_is_wiped_after_cutover_adopts_the_term_at_once),
-        cmocka_unit_test(test_checker_detects_sabotages),
-        cmocka_unit_test(test_other_producers_and_retention_wait_for_cutover),
-        cmocka_unit_test(test_consumer_of_source_is_never_sent_back),
-        cmocka_unit_test(test_lookups_and_attached_queue_skip_gaps),
-        cmocka_unit_test(test_restored_cluster_continues_migration),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

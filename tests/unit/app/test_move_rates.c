@@ -5,10 +5,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     RECORD_BYTES = 1000,
@@ -65,14 +63,15 @@ static void start(void (*adjust)(struct node_config *config))
     fill("b", 2);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     kafka_client_close(&kafka);
     client_close(&admin);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static void move(const char *name)
 {
@@ -108,9 +107,8 @@ static void assert_leader_rate_is_obeyed(void)
     assert_in_range(await_moves(), TOPIC_MS * 9 / 10, TOPIC_MS * 3 / 2);
 }
 
-static void test_leader_rate_limits_entries_from_memory(void **state)
+TEST(test_leader_rate_limits_entries_from_memory)
 {
-    (void)state;
     start(NULL);
     assert_leader_rate_is_obeyed();
     assert_true(local_nodes_metric(&cluster, 2, "flotilla_raft_catchup_bytes_total") == 0);
@@ -121,17 +119,15 @@ static void keep_little_in_memory(struct node_config *config)
     config->entry_memory_bytes = 64 << 10;
 }
 
-static void test_leader_rate_limits_entries_from_files(void **state)
+TEST(test_leader_rate_limits_entries_from_files)
 {
-    (void)state;
     start(keep_little_in_memory);
     assert_leader_rate_is_obeyed();
     assert_true(local_nodes_metric(&cluster, 2, "flotilla_raft_catchup_bytes_total") > TOPIC_BYTES / 2);
 }
 
-static void test_follower_rate_is_shared_by_its_leaders(void **state)
+TEST(test_follower_rate_is_shared_by_its_leaders)
 {
-    (void)state;
     start(NULL);
     configure(BROKER, "", "follower.replication.throttled.rate", RATE);
     configure(TOPIC, "a", "follower.replication.throttled.replicas", "0:3");
@@ -141,9 +137,8 @@ static void test_follower_rate_is_shared_by_its_leaders(void **state)
     assert_in_range(await_moves(), 2 * TOPIC_MS * 8 / 10, 2 * TOPIC_MS * 3 / 2);
 }
 
-static void test_unlisted_replica_and_removed_rate_are_not_limited(void **state)
+TEST(test_unlisted_replica_and_removed_rate_are_not_limited)
 {
-    (void)state;
     start(NULL);
     configure(BROKER, "3", "follower.replication.throttled.rate", "1");
     configure(TOPIC, "a", "follower.replication.throttled.replicas", "0:2,1:3");
@@ -162,9 +157,8 @@ static void use_two_cores(struct node_config *config)
     config->cores = 2;
 }
 
-static void test_leader_rate_limits_the_cores_of_a_host_together(void **state)
+TEST(test_leader_rate_limits_the_cores_of_a_host_together)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, 7, 3, use_two_cores);
     local_nodes_connect(&cluster, 0, &admin);
     kafka_client_open(&kafka, local_nodes_env(&cluster, 0), node_kafka_port(cluster.nodes[0]));
@@ -179,16 +173,4 @@ static void test_leader_rate_limits_the_cores_of_a_host_together(void **state)
     move("a");
     move("b");
     assert_in_range(await_moves(), 2 * TOPIC_MS * 8 / 10, 3 * TOPIC_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_leader_rate_limits_entries_from_memory, tear_down),
-        cmocka_unit_test_teardown(test_leader_rate_limits_entries_from_files, tear_down),
-        cmocka_unit_test_teardown(test_follower_rate_is_shared_by_its_leaders, tear_down),
-        cmocka_unit_test_teardown(test_unlisted_replica_and_removed_rate_are_not_limited, tear_down),
-        cmocka_unit_test_teardown(test_leader_rate_limits_the_cores_of_a_host_together, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,8 @@
 /* Tests that followers drop written log data from the page cache, and that leaders keep it for their
  * consumers (decision 25). Nodes run on simulated hosts. */
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, MIB = 1 << 20, RECORDS = 5000, ACKS_ALL = -1 };
 
@@ -33,9 +31,8 @@ static void assert_followers_dropped(uint32_t leader, uint64_t mib)
         assert_int_equal(sim_disk_evicted_bytes(cluster.hosts[node - 1]), node == leader ? 0 : mib * MIB);
 }
 
-static void test_page_cache_keeps_leader_log_and_only_tail_of_follower_log(void **state)
+TEST(test_page_cache_keeps_leader_log_and_only_tail_of_follower_log)
 {
-    (void)state;
     struct client c;
     local_nodes_open_simulated(&cluster, 1, NODES, NULL);
     local_nodes_connect(&cluster, 0, &c);
@@ -47,12 +44,4 @@ static void test_page_cache_keeps_leader_log_and_only_tail_of_follower_log(void 
     produce_mib(leader, 7);
     assert_followers_dropped(leader, 8);
     local_nodes_close(&cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_page_cache_keeps_leader_log_and_only_tail_of_follower_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

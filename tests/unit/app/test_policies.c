@@ -14,11 +14,12 @@
 #include "proto/queue/dependencies.h"
 #include "proto/util/units.h"
 #include "tests/unit/monitoring_of.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_clients.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 static struct local_nodes nodes;
 static struct session admin, bob;
@@ -113,9 +114,10 @@ static int tear_down(void **state)
     return local_nodes_tear_down(state);
 }
 
-static void test_policy_reaches_present_and_future_queues_until_it_is_deleted(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_policy_reaches_present_and_future_queues_until_it_is_deleted)
 {
-    (void)state;
     apply("queues: {a1: {ttl: 1h, max-length: 50}, b: }", false);
     for (int i = 0; i < 3; i++)
         expect("publishToQueue", "{'queue': 'a1', 'value': 'v'}", "'duplicate'");
@@ -140,9 +142,8 @@ static void test_policy_reaches_present_and_future_queues_until_it_is_deleted(vo
     assert_int_equal(call(&admin, "deletePolicy", "{'policy': 'low'}"), ERR_NOT_FOUND);
 }
 
-static void test_policy_gives_exchanges_an_alternate_unless_they_have_one(void **state)
+TEST(test_policy_gives_exchanges_an_alternate_unless_they_have_one)
 {
-    (void)state;
     apply("queues: {q: }\nexchanges: {e1: , e2: {alternate: missing}, rest: {type: fanout, bindings: "
           "[{queue: q}]}}\n"
           "policies: {p: {pattern: '', apply-to: exchanges, alternate: rest}}",
@@ -155,9 +156,8 @@ static void test_policy_gives_exchanges_an_alternate_unless_they_have_one(void *
     assert_int_equal(call(&admin, "publishToExchange", "{'exchange': 'e1'}"), ERR_NO_ROUTE);
 }
 
-static void test_conflict_is_reported_and_spares_the_other_values(void **state)
+TEST(test_conflict_is_reported_and_spares_the_other_values)
 {
-    (void)state;
     apply("topics: {t: }\nqueues: {attached: {topic: t}}", false);
     expect("putPolicy",
            "{'policy': 'p', 'pattern': '', 'settings': {'overflow': 'reject-publish', 'max-length': '7'}}",
@@ -178,9 +178,8 @@ static void test_conflict_is_reported_and_spares_the_other_values(void **state)
     assert_int_equal(call(&admin, "putPolicy", "{'policy': 'p', 'pattern': '*'}"), ERR_INVALID_PATTERN);
 }
 
-static void test_inherited_ttl_creates_no_chain_of_dead_letter_queues(void **state)
+TEST(test_inherited_ttl_creates_no_chain_of_dead_letter_queues)
 {
-    (void)state;
     apply("queues: {q: }\npolicies: {p: {pattern: ^q, ttl: 1s}}", false);
     expect("publishToQueue", "{'queue': 'q'}", "'duplicate'");
     sim_run_for(nodes.sim, 20000 * NS_PER_MS);
@@ -188,9 +187,8 @@ static void test_inherited_ttl_creates_no_chain_of_dead_letter_queues(void **sta
     assert_null(metadata_queue(metadata(), "/", "q.dead.dead"));
 }
 
-static void test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not(void **state)
+TEST(test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not)
 {
-    (void)state;
     apply("queues: {q: {ttl: 1h, dead-letter: drop}}", false);
     expect("publishToQueue", "{'queue': 'q'}", "'duplicate'");
     apply("operator-policies: {p: {pattern: ^q, ttl: 1s}}", false);
@@ -224,7 +222,7 @@ static void preview(const struct session *session, const char *action, const cha
     assert_has(part);
 }
 
-static void test_preview_counts_what_the_change_then_removes(void **state)
+TEST(test_preview_counts_what_the_change_then_removes)
 {
     static const struct {
         const char *settings;
@@ -238,7 +236,6 @@ static void test_preview_counts_what_the_change_then_removes(void **state)
                  {"'max-length': '3', 'overflow': 'reject-publish'", 0},
                  {"'max-attempts': '1'", 0}};
     char text[200];
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         apply("queues: {q: {dead-letter: drop}}", false);
         fill_queue();
@@ -254,9 +251,8 @@ static void test_preview_counts_what_the_change_then_removes(void **state)
     }
 }
 
-static void test_preview_follows_the_precedence_of_policies(void **state)
+TEST(test_preview_follows_the_precedence_of_policies)
 {
-    (void)state;
     apply("queues: {q: }\npolicies: {exempt: {pattern: q, priority: 1}, low: {pattern: q, max-length: 3}}",
           false);
     fill_queue();
@@ -270,9 +266,8 @@ static void test_preview_follows_the_precedence_of_policies(void **state)
             "deletes up to 10 messages");
 }
 
-static void test_preview_without_the_right_to_read_gives_an_upper_limit(void **state)
+TEST(test_preview_without_the_right_to_read_gives_an_upper_limit)
 {
-    (void)state;
     apply("queues: {q: }\nacls: [{user: bob, queue: q, allow: [describe]}]", false);
     fill_queue();
     preview(&bob, "change", "queue", "q", "'ttl': '8s'", "'count':10,'is_upper_limit':true");
@@ -290,9 +285,8 @@ static void assert_upgraded(const struct queue_settings *s, bool expected)
     assert_int_equal(s->amqp_nack == AMQP_NACK_RELEASED, expected);
 }
 
-static void test_old_policy_keeps_its_meaning_until_its_settings_are_removed(void **state)
+TEST(test_old_policy_keeps_its_meaning_until_its_settings_are_removed)
 {
-    (void)state;
     apply("queues: {q: }", false);
     assert_int_equal(run(&admin, "putPolicy",
                          json_pack("{ss ss ss}", "policy", "p", "pattern", "q", "rabbitmq", OLD_TEXT)),
@@ -307,7 +301,7 @@ static void test_old_policy_keeps_its_meaning_until_its_settings_are_removed(voi
     assert_upgraded(settings_of("q"), false);
 }
 
-static void test_old_declaration_keeps_its_meaning_until_its_settings_are_removed(void **state)
+TEST(test_old_declaration_keeps_its_meaning_until_its_settings_are_removed)
 {
     struct amqp_queue_plan plan = {0};
     struct amqp_argument_error error;
@@ -315,7 +309,6 @@ static void test_old_declaration_keeps_its_meaning_until_its_settings_are_remove
     struct metadata *m = metadata_create(), *restored = metadata_create();
     json_t *queue = json_pack("{s{ss si}}", "arguments", "x-dead-letter-strategy", "at-least-once",
                               "x-delayed-retry-min", 5);
-    (void)state;
     assert_true(amqp_plan_queue_json(&plan, queue, &error));
     Flotilla__QueueRecord record = FLOTILLA__QUEUE_RECORD__INIT;
     record.id = record.owner_node_id = 1;
@@ -340,9 +333,8 @@ static void test_old_declaration_keeps_its_meaning_until_its_settings_are_remove
     amqp_queue_plan_close(&plan);
 }
 
-static void test_inherited_expiry_starts_when_it_is_set(void **state)
+TEST(test_inherited_expiry_starts_when_it_is_set)
 {
-    (void)state;
     apply("queues: {q: }", false);
     sim_run_for(nodes.sim, 20000 * NS_PER_MS);
     apply("policies: {p: {pattern: ^q, expires: 10s}}", false);
@@ -352,10 +344,9 @@ static void test_inherited_expiry_starts_when_it_is_set(void **state)
     expect("getPolicy", "{'policy': 'p'}", "'queue_count':0");
 }
 
-static void test_only_an_administrator_of_the_vhost_sets_policies(void **state)
+TEST(test_only_an_administrator_of_the_vhost_sets_policies)
 {
     const char *policy = "{'policy': 'p', 'vhost': 'v', 'pattern': '', 'settings': {'ttl': '1s'}}";
-    (void)state;
     apply("vhosts: {v: }\nacls: [{user: bob, queue: '@v/', prefix: true, allow: [all]}]", false);
     assert_int_equal(call(&bob, "putPolicy", policy), ERR_CLUSTER_DENIED);
     apply("acls: [{user: bob, exchange: '@v/', prefix: true, allow: [all]}, {user: bob, queue: s, deny: "
@@ -373,10 +364,9 @@ static void test_only_an_administrator_of_the_vhost_sets_policies(void **state)
     assert_true(metadata_policy_count(metadata()) == 0 && metadata_definition_counts(metadata()).bytes == 0);
 }
 
-static void test_destination_of_a_policy_does_not_let_a_user_read_a_queue(void **state)
+TEST(test_destination_of_a_policy_does_not_let_a_user_read_a_queue)
 {
     const char *settings = "{'queue': 'q', 'settings': {'ttl': '0ms'}}";
-    (void)state;
     apply("policies: {p: {pattern: ^q, dead-letter-exchange: e}}\n"
           "acls: [{user: bob, queue: q, prefix: true, allow: [create, alter]}]",
           false);
@@ -395,13 +385,12 @@ static void test_destination_of_a_policy_does_not_let_a_user_read_a_queue(void *
     assert_int_equal(settings_of("q2")->dead_letter, DEAD_LETTER_DROP); /* It is no default of AMQP. */
 }
 
-static void test_export_and_snapshot_keep_inherited_values_apart(void **state)
+TEST(test_export_and_snapshot_keep_inherited_values_apart)
 {
     const char *document =
         "queues:\n  q: {}\npolicies:\n  p:\n    pattern: ^q\n    priority: -2\n"
         "    dead-letter-queue: failed\noperator-policies:\n  p:\n    pattern: q\n    ttl: 1h\n";
     struct bytes snapshot = {0};
-    (void)state;
     apply(document, false);
     assert_int_equal(call(&admin, "exportDefinitions", "{}"), 0);
     assert_string_equal(json_string_value(json_object_get(body, "document")), document);
@@ -420,9 +409,8 @@ static void test_export_and_snapshot_keep_inherited_values_apart(void **state)
     bytes_close(&snapshot);
 }
 
-static void test_apply_never_exposes_an_exempt_queue_to_a_broad_policy(void **state)
+TEST(test_apply_never_exposes_an_exempt_queue_to_a_broad_policy)
 {
-    (void)state;
     apply("queues: {keep: , failed: }", false);
     uint64_t version = metadata_queues_version(metadata());
     apply("policies: {all: {pattern: '', ttl: 0ms, dead-letter-queue: failed}, z: {pattern: ^keep, priority: "
@@ -437,10 +425,9 @@ static void test_apply_never_exposes_an_exempt_queue_to_a_broad_policy(void **st
     assert_string_equal(json_string_value(json_object_get(first, "name")), "all");
 }
 
-static void test_patterns_of_a_vhost_are_limited_by_their_cost(void **state)
+TEST(test_patterns_of_a_vhost_are_limited_by_their_cost)
 {
     int status = 0, count = 0;
-    (void)state;
     while (status == 0)
         status = run(&admin, "putPolicy",
                      json_pack("{so ss}", "policy", json_sprintf("%d", count++), "pattern", "^(\\w+\\.)*$"));
@@ -448,10 +435,9 @@ static void test_patterns_of_a_vhost_are_limited_by_their_cost(void **state)
     assert_in_range(count, 9, 20);
 }
 
-static void test_policy_cannot_reach_an_internal_queue(void **state)
+TEST(test_policy_cannot_reach_an_internal_queue)
 {
     struct session internal = admin;
-    (void)state;
     internal.is_internal = true;
     assert_int_equal(call(&internal, "putQueue", "{'queue': 'amq.flotilla.x'}"), 0);
     apply("queues: {x: }\nacls: [{user: bob, queue: '*', allow: [all]}, {user: bob, exchange: '*', allow: "
@@ -480,10 +466,9 @@ static void test_policy_cannot_reach_an_internal_queue(void **state)
                      ERR_NO_ROUTE);
 }
 
-static void test_changing_the_type_does_not_lift_an_operator_policy(void **state)
+TEST(test_changing_the_type_does_not_lift_an_operator_policy)
 {
     const char *classic = "{'queue': 'q', 'settings': {'amqp-type': 'classic'}}";
-    (void)state;
     apply("queues: {q: }\noperator-policies: {p: {pattern: '', apply-to: quorum-queues, rate: 5}}\n"
           "acls: [{user: bob, queue: q, allow: [all]}]",
           false);
@@ -492,9 +477,8 @@ static void test_changing_the_type_does_not_lift_an_operator_policy(void **state
     assert_int_equal(call(&admin, "alterQueue", classic), 0);
 }
 
-static void test_lowered_expiry_starts_again(void **state)
+TEST(test_lowered_expiry_starts_again)
 {
-    (void)state;
     apply("queues: {q: }\npolicies: {p: {pattern: ^q, expires: 1h}}", false);
     sim_run_for(nodes.sim, 20000 * NS_PER_MS);
     apply("policies: {p: {pattern: ^q, expires: 10s}}", false);
@@ -522,9 +506,8 @@ static void assert_stream(int64_t retention_ms, size_t conflicts)
     bytes_close(&snapshot);
 }
 
-static void test_stream_keeps_the_retention_of_its_adopted_topic(void **state)
+TEST(test_stream_keeps_the_retention_of_its_adopted_topic)
 {
-    (void)state;
     apply("topics: {s: {partitions: 1, retention.ms: 86400000}}", false);
     expect("putQueue", "{'queue': 's', 'settings': {'stream': 'true'}}", "'created':true");
     apply("operator-policies: {p: {pattern: '', apply-to: streams, max-age: 30d}}", false);
@@ -535,9 +518,8 @@ static void test_stream_keeps_the_retention_of_its_adopted_topic(void **state)
     assert_stream(86400000, 0);
 }
 
-static void test_retention_of_a_compacted_stream_is_a_conflict(void **state)
+TEST(test_retention_of_a_compacted_stream_is_a_conflict)
 {
-    (void)state;
     apply("topics: {s: {partitions: 1, cleanup.policy: compact, retention.ms: -1}}\n"
           "policies: {p: {pattern: '', apply-to: streams, max-age: 1h}}",
           false);
@@ -555,9 +537,8 @@ static int put_costly_policy(int number, const char *targets)
                          "apply_to", targets));
 }
 
-static void test_matching_time_counts_the_real_names_of_queues(void **state)
+TEST(test_matching_time_counts_the_real_names_of_queues)
 {
-    (void)state;
     apply("queues: {orders.eu.created.v1: , gone: }", false);
     assert_int_equal(call(&admin, "deleteQueue", "{'queue': 'gone'}"), 0);
     assert_int_equal(put_costly_policy(0, "queues"), 0);
@@ -588,9 +569,8 @@ static int fill_vhost(void)
     return count;
 }
 
-static void test_many_names_limit_the_cost_of_patterns(void **state)
+TEST(test_many_names_limit_the_cost_of_patterns)
 {
-    (void)state;
     int count = fill_vhost();
     assert_int_equal(outcome.status, ERR_TOO_LARGE);
     assert_int_equal(put_costly_policy(count, "queues"), 0);
@@ -609,10 +589,9 @@ static void on_pause_over(struct env_timer *timer)
     cluster_wake(nodes.nodes[0]->cluster);
 }
 
-static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(void **state)
+TEST(test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh)
 {
     int deleted = 0;
-    (void)state;
     fill_vhost();
     apply("queues: {q: }\n"
           "policies: {all: {pattern: '', apply-to: exchanges, priority: 1}, ttl: {pattern: q, ttl: 1s}}",
@@ -639,10 +618,9 @@ static void test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh(v
     expect("getQueue", "{'queue': 'q'}", "'ready':1");
 }
 
-static void test_streams_have_a_lower_limit_on_matching(void **state)
+TEST(test_streams_have_a_lower_limit_on_matching)
 {
     int policies = 0, streams = 0;
-    (void)state;
     while (put_costly_policy(policies, "streams") == 0)
         policies++;
     while (streams < 200 && run(&admin, "putQueue",
@@ -683,11 +661,10 @@ static void expect_after_export(const char *part)
     (void)call(&admin, "deletePolicy", "{'policy': 'p'}");
 }
 
-static void test_limit_on_a_declared_queue_makes_dead_letters_in_every_way(void **state)
+TEST(test_limit_on_a_declared_queue_makes_dead_letters_in_every_way)
 {
     static const char *const declarations[] = {"{'durable': true}",
                                                "{'durable': true, 'arguments': {'x-queue-type': 'quorum'}}"};
-    (void)state;
     for (size_t i = 0; i < 2 * 3; i++) {
         declare_like_amqp(declarations[i % 2]);
         if (i / 2 == 0) {
@@ -726,7 +703,7 @@ static const char *behavior(char out[FAILURE_SUMMARY_SIZE + 32])
     return out;
 }
 
-static void test_edited_export_works_like_the_same_alteration(void **state)
+TEST(test_edited_export_works_like_the_same_alteration)
 {
     static const char *const creators[] = {
         "{'durable': true}",
@@ -748,7 +725,6 @@ static void test_edited_export_works_like_the_same_alteration(void **state)
                                            {"dead-letter-exchange", "x"},
                                            {"lease", "1s"}};
     char expected[FAILURE_SUMMARY_SIZE + 32], actual[sizeof expected], alter[128];
-    (void)state;
     for (size_t c = 0; c < sizeof creators / sizeof *creators; c++) {
         for (size_t e = 0; e < sizeof edits / sizeof *edits; e++) {
             char *edited = NULL;
@@ -776,9 +752,8 @@ static void test_edited_export_works_like_the_same_alteration(void **state)
     }
 }
 
-static void test_former_export_restores_defaults_as_defaults(void **state)
+TEST(test_former_export_restores_defaults_as_defaults)
 {
-    (void)state;
     declare_like_amqp("{'durable': true}");
     char *former = edit_export("max-attempts", "none"), *edited = edit_export("max-attempts", "3");
     apply(edited, false);
@@ -789,9 +764,8 @@ static void test_former_export_restores_defaults_as_defaults(void **state)
     free(edited);
 }
 
-static void test_limit_drops_only_on_request(void **state)
+TEST(test_limit_drops_only_on_request)
 {
-    (void)state;
     declare_like_amqp("{'durable': true}");
     expect("alterQueue", "{'queue': 'q', 'settings': {'dead-letter': 'drop'}}", "{}");
     expect("alterQueue", "{'queue': 'q', 'settings': {'max-attempts': '3'}}", "apart, then dropped");
@@ -811,9 +785,8 @@ static void test_limit_drops_only_on_request(void **state)
     expect_after_export("2 attempts without a wait, then dropped");
 }
 
-static void test_setting_without_effect_is_rejected_and_not_exported(void **state)
+TEST(test_setting_without_effect_is_rejected_and_not_exported)
 {
-    (void)state;
     assert_int_equal(call(&admin, "putQueue", "{'queue': 'q', 'settings': {'overflow': 'reject-publish'}}"),
                      ERR_INVALID_CONFIG);
     assert_has("set max-length or max-bytes too");
@@ -829,42 +802,4 @@ static void test_setting_without_effect_is_rejected_and_not_exported(void **stat
     declare_like_amqp("{'durable': true}"); /* The value is the default, but the queue has no back-off. */
     assert_int_equal(call(&admin, "putQueue", "{'queue': 'q', 'settings': {'backoff-min': '1s'}}"),
                      ERR_DEFINITION_DIFFERS);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_policy_reaches_present_and_future_queues_until_it_is_deleted),
-        TEST(test_policy_gives_exchanges_an_alternate_unless_they_have_one),
-        TEST(test_conflict_is_reported_and_spares_the_other_values),
-        TEST(test_inherited_ttl_creates_no_chain_of_dead_letter_queues),
-        TEST(test_ttl_of_a_new_policy_spares_the_backlog_and_an_own_one_does_not),
-        TEST(test_old_policy_keeps_its_meaning_until_its_settings_are_removed),
-        TEST(test_old_declaration_keeps_its_meaning_until_its_settings_are_removed),
-        TEST(test_preview_counts_what_the_change_then_removes),
-        TEST(test_preview_follows_the_precedence_of_policies),
-        TEST(test_preview_without_the_right_to_read_gives_an_upper_limit),
-        TEST(test_inherited_expiry_starts_when_it_is_set),
-        TEST(test_only_an_administrator_of_the_vhost_sets_policies),
-        TEST(test_destination_of_a_policy_does_not_let_a_user_read_a_queue),
-        TEST(test_export_and_snapshot_keep_inherited_values_apart),
-        TEST(test_apply_never_exposes_an_exempt_queue_to_a_broad_policy),
-        TEST(test_patterns_of_a_vhost_are_limited_by_their_cost),
-        TEST(test_policy_cannot_reach_an_internal_queue),
-        TEST(test_changing_the_type_does_not_lift_an_operator_policy),
-        TEST(test_lowered_expiry_starts_again),
-        TEST(test_stream_keeps_the_retention_of_its_adopted_topic),
-        TEST(test_retention_of_a_compacted_stream_is_a_conflict),
-        TEST(test_matching_time_counts_the_real_names_of_queues),
-        TEST(test_many_names_limit_the_cost_of_patterns),
-        TEST(test_stale_queue_drops_nothing_and_the_response_awaits_its_refresh),
-        TEST(test_streams_have_a_lower_limit_on_matching),
-        TEST(test_limit_on_a_declared_queue_makes_dead_letters_in_every_way),
-        TEST(test_edited_export_works_like_the_same_alteration),
-        TEST(test_former_export_restores_defaults_as_defaults),
-        TEST(test_limit_drops_only_on_request),
-        TEST(test_setting_without_effect_is_rejected_and_not_exported),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

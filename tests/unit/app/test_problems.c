@@ -2,13 +2,11 @@
 #include "node/env/env_ops.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, MIB = 1 << 20 };
 
@@ -88,6 +86,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
 static uint64_t used_bytes(void)
 {
     struct env_disk_usage disk;
@@ -95,9 +95,8 @@ static uint64_t used_bytes(void)
     return disk.size_bytes - disk.free_bytes;
 }
 
-static void test_full_disk_is_reported_with_or_without_load_until_space_is_free(void **state)
+TEST(test_full_disk_is_reported_with_or_without_load_until_space_is_free)
 {
-    (void)state;
     sim_disk_capacity(cluster.hosts[victim], used_bytes());
     run_seconds(1);
     assert_reports(victim, "disk_full: the disk is full: only the reserve");
@@ -109,10 +108,9 @@ static void test_full_disk_is_reported_with_or_without_load_until_space_is_free(
     assert_healthy();
 }
 
-static void test_nearly_full_disk_is_a_warning(void **state)
+TEST(test_nearly_full_disk_is_a_warning)
 {
     struct env_file *file;
-    (void)state;
     assert_int_equal(
         env_file_open(local_nodes_env(&cluster, victim), "/filler", ENV_CREATE | ENV_WRITE, &file), 0);
     assert_int_equal(env_file_allocate(file, 0, 100 * MIB), 0);
@@ -130,12 +128,11 @@ static struct env_inodes report_inodes(struct env *env, const char *path)
     return (struct env_inodes){free_inodes, 1000};
 }
 
-static void test_lack_of_inodes_is_a_warning_and_then_an_error(void **state)
+TEST(test_lack_of_inodes_is_a_warning_and_then_an_error)
 {
     static struct env_ops ops;
     struct env *env = local_nodes_env(&cluster, victim);
     const struct env_ops *real = env->ops;
-    (void)state;
     ops = *real;
     ops.inodes = report_inodes;
     env->ops = &ops;
@@ -154,9 +151,8 @@ static void test_lack_of_inodes_is_a_warning_and_then_an_error(void **state)
     env->ops = real;
 }
 
-static void test_failed_sync_is_reported_with_the_partition(void **state)
+TEST(test_failed_sync_is_reported_with_the_partition)
 {
-    (void)state;
     sim_disk_fail_syncs(cluster.hosts[victim], 1000000);
     produce_batches(1, 1);
     run_seconds(1);
@@ -164,9 +160,8 @@ static void test_failed_sync_is_reported_with_the_partition(void **state)
     assert_reports(victim, "disk_failed: 1 of 3 replicas failed after a disk error; orders/0: ");
 }
 
-static void test_hung_disk_is_reported_as_slow(void **state)
+TEST(test_hung_disk_is_reported_as_slow)
 {
-    (void)state;
     sim_disk_latency(cluster.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
     produce_batches(1, 1);
     run_seconds(7);
@@ -177,9 +172,8 @@ static void test_hung_disk_is_reported_as_slow(void **state)
 }
 
 /* Only the sync of the batch stalls, so the disk does not count as slow. */
-static void test_stalled_append_is_reported_as_out_of_sync(void **state)
+TEST(test_stalled_append_is_reported_as_out_of_sync)
 {
-    (void)state;
     run_seconds(1);
     sim_disk_latency(cluster.hosts[victim], 10 * NS_PER_S, 10 * NS_PER_S);
     produce_batches(1, 1);
@@ -190,18 +184,16 @@ static void test_stalled_append_is_reported_as_out_of_sync(void **state)
     assert_healthy();
 }
 
-static void test_wrong_clock_is_reported_by_that_node_only(void **state)
+TEST(test_wrong_clock_is_reported_by_that_node_only)
 {
-    (void)state;
     sim_host_step_wall_clock(cluster.hosts[victim], 3600 * 1000 + 500);
     run_seconds(10);
     assert_reports(victim, "clock_skewed: the clock is 3600 s ahead");
     assert_string_equal(problems_of(leader), "");
 }
 
-static void test_isolated_node_reports_no_majority(void **state)
+TEST(test_isolated_node_reports_no_majority)
 {
-    (void)state;
     sim_host_isolate(cluster.hosts[victim]);
     run_seconds(10);
     assert_reports(victim, "no_majority: ");
@@ -210,10 +202,9 @@ static void test_isolated_node_reports_no_majority(void **state)
     assert_healthy();
 }
 
-static void test_relayed_link_is_reported_until_it_is_repaired(void **state)
+TEST(test_relayed_link_is_reported_until_it_is_repaired)
 {
     char expected[200];
-    (void)state;
     sim_link_cut(cluster.hosts[victim], cluster.hosts[leader]);
     run_seconds(2);
     produce_batches(10, 1);
@@ -229,10 +220,9 @@ static void test_relayed_link_is_reported_until_it_is_repaired(void **state)
     assert_healthy();
 }
 
-static void test_catch_up_reports_growing_progress(void **state)
+TEST(test_catch_up_reports_growing_progress)
 {
     static const char prefix[] = "replicas are catching up: ";
-    (void)state;
     local_nodes_kill_node(&cluster, victim);
     produce_batches(300, 1000);
     sim_host_restart(cluster.hosts[victim]);
@@ -243,22 +233,4 @@ static void test_catch_up_reports_growing_progress(void **state)
     assert_in_range(strtol(assert_reports(victim, prefix), NULL, 10), before + 1, 99);
     run_seconds(60);
     assert_healthy();
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_full_disk_is_reported_with_or_without_load_until_space_is_free),
-        TEST(test_nearly_full_disk_is_a_warning),
-        TEST(test_lack_of_inodes_is_a_warning_and_then_an_error),
-        TEST(test_failed_sync_is_reported_with_the_partition),
-        TEST(test_hung_disk_is_reported_as_slow),
-        TEST(test_stalled_append_is_reported_as_out_of_sync),
-        TEST(test_wrong_clock_is_reported_by_that_node_only),
-        TEST(test_isolated_node_reports_no_majority),
-        TEST(test_relayed_link_is_reported_until_it_is_repaired),
-        TEST(test_catch_up_reports_growing_progress),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

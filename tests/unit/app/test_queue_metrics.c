@@ -8,12 +8,10 @@
 #include "proto/queue/timings.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, TWO_REFRESHES_MS = 2000, LINE_SIZE = 1024 };
 
@@ -27,6 +25,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 struct matches {
     unsigned count;
@@ -95,9 +95,8 @@ static void delete_queue(const char *name)
     assert_int_equal(await_call(&f.cluster, &outcome), 0);
 }
 
-static void test_counts_after_each_outcome_match_the_queue(void **state)
+TEST(test_counts_after_each_outcome_match_the_queue)
 {
-    (void)state;
     router_fixture_declare(&f, "backoff-min=1h backoff-max=1h");
     publish(20);
     test_consume(r, &f.at[f.follower], f.queue_id, 5);
@@ -125,9 +124,8 @@ static void test_counts_after_each_outcome_match_the_queue(void **state)
     assert_int_equal(value("oldest_message_age_seconds", "q.dead"), 0);
 }
 
-static void test_expired_messages_without_a_target_count_as_dropped(void **state)
+TEST(test_expired_messages_without_a_target_count_as_dropped)
 {
-    (void)state;
     router_fixture_declare(&f, "ttl=10ms dead-letter=drop");
     publish(3);
     refresh();
@@ -138,9 +136,8 @@ static void test_expired_messages_without_a_target_count_as_dropped(void **state
     assert_int_equal(value("ready_messages", "q"), 0);
 }
 
-static void test_paused_by_a_user_differs_from_the_breaker(void **state)
+TEST(test_paused_by_a_user_differs_from_the_breaker)
 {
-    (void)state;
     router_fixture_declare(&f, "breaker=0 breaker-window=1");
     visitor_declare(&f.at[0], "manual", "paused=true");
     publish(1);
@@ -154,9 +151,8 @@ static void test_paused_by_a_user_differs_from_the_breaker(void **state)
     assert_int_equal(value("paused", "manual"), 1);
 }
 
-static void test_series_of_a_deleted_queue_disappear_and_start_again(void **state)
+TEST(test_series_of_a_deleted_queue_disappear_and_start_again)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     publish(2);
     refresh();
@@ -172,9 +168,8 @@ static void test_series_of_a_deleted_queue_disappear_and_start_again(void **stat
     assert_int_equal(value("ready_messages", "q"), 0);
 }
 
-static void test_series_follow_the_leader_and_keep_their_counters(void **state)
+TEST(test_series_follow_the_leader_and_keep_their_counters)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 10);
     r->acknowledges = true;
@@ -193,9 +188,8 @@ static void test_series_follow_the_leader_and_keep_their_counters(void **state)
     assert_int_equal(value("acknowledged_total", "q"), 7);
 }
 
-static void test_names_with_special_bytes_are_encoded_completely(void **state)
+TEST(test_names_with_special_bytes_are_encoded_completely)
 {
-    (void)state;
     char name[QUEUE_NAME_MAX + 1] = {0}, label[3 * QUEUE_NAME_MAX + 1];
     memset(name, 0xff, QUEUE_NAME_MAX);
     for (size_t i = 0; i < QUEUE_NAME_MAX; i++)
@@ -207,9 +201,8 @@ static void test_names_with_special_bytes_are_encoded_completely(void **state)
     assert_int_equal(value("consumers", "a%22b%5Cc%0A%2522{x}"), 0);
 }
 
-static void test_transient_queue_has_no_series(void **state)
+TEST(test_transient_queue_has_no_series)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     visitor_declare_exclusive(&f.at[0], "mine");
     refresh();
@@ -247,9 +240,8 @@ static const struct durations *describe(enum queue_timing timing)
     return &described.of[timing];
 }
 
-static void test_each_message_of_one_lease_has_its_own_times(void **state)
+TEST(test_each_message_of_one_lease_has_its_own_times)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     publish(30);
     router_fixture_run(&f, 50000);
@@ -277,9 +269,8 @@ static void test_each_message_of_one_lease_has_its_own_times(void **state)
     assert_int_equal(value("handling_seconds_count", "q"), 100);
 }
 
-static void test_each_attempt_has_a_handling_time_and_only_the_first_a_wait(void **state)
+TEST(test_each_attempt_has_a_handling_time_and_only_the_first_a_wait)
 {
-    (void)state;
     static const enum message_outcome outcomes[] = {OUTCOME_RETRY, OUTCOME_RELEASE, OUTCOME_DEAD};
     router_fixture_declare(&f, "dead-letter=drop backoff-min=1ms backoff-max=1ms");
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
@@ -308,9 +299,8 @@ static bool ignore_delivery(void *data, const struct delivery *delivery)
     return true;
 }
 
-static void test_expired_detached_lease_counts_with_its_whole_length(void **state)
+TEST(test_expired_detached_lease_counts_with_its_whole_length)
 {
-    (void)state;
     struct call_outcome outcome = {0};
     router_fixture_declare(&f, "");
     publish(1);
@@ -325,9 +315,8 @@ static void test_expired_detached_lease_counts_with_its_whole_length(void **stat
     assert_int_equal(value("handling_seconds_sum", "q"), 5);
 }
 
-static void test_delay_is_no_waiting_time(void **state)
+TEST(test_delay_is_no_waiting_time)
 {
-    (void)state;
     router_fixture_declare(&f, "delay=20s");
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
     publish(1);
@@ -335,9 +324,8 @@ static void test_delay_is_no_waiting_time(void **state)
     assert_int_equal(samples("waiting", "1"), 1);
 }
 
-static void test_delivery_of_an_earlier_leader_has_no_handling_time(void **state)
+TEST(test_delivery_of_an_earlier_leader_has_no_handling_time)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 10);
     publish(3);
@@ -352,9 +340,8 @@ static void test_delivery_of_an_earlier_leader_has_no_handling_time(void **state
     assert_int_equal(value("handling_seconds_count", "q"), 2);
 }
 
-static void test_histograms_obey_the_limit_and_descriptions_sum_all_partitions(void **state)
+TEST(test_histograms_obey_the_limit_and_descriptions_sum_all_partitions)
 {
-    (void)state;
     for (unsigned i = 0; i < f.cluster.count; i++)
         limit_override(f.cluster.nodes[i]->service.env, LIMIT_HISTORY_SERIES, 1);
     router_fixture_declare(&f, "partitions=6");
@@ -408,11 +395,10 @@ static void acknowledge(unsigned count)
     test_settle(r, count, OUTCOME_DONE);
 }
 
-static void test_backlog_on_several_leaders_is_judged_as_a_whole(void **state)
+TEST(test_backlog_on_several_leaders_is_judged_as_a_whole)
 {
     enum { PARTITIONS = 3, SECONDS = 100, PER_SECOND = 15 };
     unsigned ready_by_node[LOCAL_NODES_MAX] = {0};
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     for (unsigned seconds = 0; seconds < SECONDS; seconds++) {
         assert_true(seconds * PER_SECOND >= BACKLOG_ALERT_MIN || !fires("queue_backlog", "q"));
@@ -432,10 +418,9 @@ static void test_backlog_on_several_leaders_is_judged_as_a_whole(void **state)
     assert_false(fires("queue_backlog", "q"));
 }
 
-static void test_old_message_fires_an_alert_unless_it_is_dead_or_not_due(void **state)
+TEST(test_old_message_fires_an_alert_unless_it_is_dead_or_not_due)
 {
     enum { MINUTE_MS = 60000 };
-    (void)state;
     router_fixture_declare(&f, "delay=2m");
     publish(1);
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
@@ -453,28 +438,4 @@ static void test_old_message_fires_an_alert_unless_it_is_dead_or_not_due(void **
     delete_queue("q");
     router_fixture_run(&f, 30000);
     assert_false(fires("queue_old_message", "q"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_counts_after_each_outcome_match_the_queue),
-        TEST(test_expired_messages_without_a_target_count_as_dropped),
-        TEST(test_paused_by_a_user_differs_from_the_breaker),
-        TEST(test_series_of_a_deleted_queue_disappear_and_start_again),
-        TEST(test_series_follow_the_leader_and_keep_their_counters),
-        TEST(test_names_with_special_bytes_are_encoded_completely),
-        TEST(test_transient_queue_has_no_series),
-        TEST(test_each_message_of_one_lease_has_its_own_times),
-        TEST(test_each_attempt_has_a_handling_time_and_only_the_first_a_wait),
-        TEST(test_expired_detached_lease_counts_with_its_whole_length),
-        TEST(test_delay_is_no_waiting_time),
-        TEST(test_delivery_of_an_earlier_leader_has_no_handling_time),
-        TEST(test_histograms_obey_the_limit_and_descriptions_sum_all_partitions),
-        TEST(test_backlog_on_several_leaders_is_judged_as_a_whole),
-        TEST(test_old_message_fires_an_alert_unless_it_is_dead_or_not_due),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

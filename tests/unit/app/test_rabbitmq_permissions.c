@@ -3,27 +3,26 @@
 #include "node/api/permissions/permissions.h"
 #include "tests/unit/seed.h"
 #include <pcre2.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static struct acl_table *rules;
 static json_t *differences;
 
-static int clear(void **state)
+static int clear(void **)
 {
-    (void)state;
     acl_table_destroy(rules);
     json_decref(differences);
     rules = NULL;
     differences = NULL;
     return 0;
 }
+
+GROUP_FIXTURE(NULL, clear);
 
 static void translate(const char *user, json_t *object)
 {
@@ -87,13 +86,12 @@ static void random_pattern(char text[256])
                           : append_random(text, odd, COUNT(odd), 1);
 }
 
-static void test_rules_never_exceed_the_pattern_and_equal_it_unless_reported(void **state)
+TEST(test_rules_never_exceed_the_pattern_and_equal_it_unless_reported)
 {
     enum { PATTERNS = 4000, NAMES = 80 };
     static const char *const letters[] = {"a", "a", "a", "b", "b", ".", "@", "/", "*", "é", "A", "1"};
     static const char *const vhosts[] = {"/", "a", "a/"};
     unsigned granted = 0, exact = 0;
-    (void)state;
     srandom((unsigned)unit_seed());
     pcre2_match_data *match = pcre2_match_data_create(1, NULL);
     for (unsigned i = 0; i < PATTERNS; i++) {
@@ -125,7 +123,7 @@ static void test_rules_never_exceed_the_pattern_and_equal_it_unless_reported(voi
     assert_true(granted > PATTERNS && exact > PATTERNS / 10); /* Granting nothing would pass too. */
 }
 
-static void test_common_patterns_are_exact(void **state)
+TEST(test_common_patterns_are_exact)
 {
     static const struct {
         const char *pattern, *inside, *outside;
@@ -140,7 +138,6 @@ static void test_common_patterns_are_exact(void **state)
         {"^(?!secret\\.).*", "open", "secret.key"},
         {"^q[0-9]$", "q7", "q77"},
     };
-    (void)state;
     for (size_t i = 0; i < COUNT(cases); i++) {
         translate("u", rights("/", cases[i].pattern, "", ""));
         assert_int_equal(json_array_size(differences), 0);
@@ -149,9 +146,8 @@ static void test_common_patterns_are_exact(void **state)
     }
 }
 
-static void test_queue_is_writable_only_if_the_user_could_send_to_it(void **state)
+TEST(test_queue_is_writable_only_if_the_user_could_send_to_it)
 {
-    (void)state;
     translate("u", rights("/", "^$", "^events$", "^$"));
     assert_true(allows(ACL_WRITE, ACL_EXCHANGE, "/", "events"));
     assert_false(allows(ACL_WRITE, ACL_QUEUE, "/", "events"));
@@ -164,23 +160,11 @@ static void test_queue_is_writable_only_if_the_user_could_send_to_it(void **stat
     assert_int_equal(json_array_size(differences), 1);
 }
 
-static void test_guest_has_rights_only_on_loopback(void **state)
+TEST(test_guest_has_rights_only_on_loopback)
 {
-    (void)state;
     translate("guest", json_pack("{ss}", "tags", "administrator"));
     struct access_request request = {"guest", "10.0.0.1", ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, NULL};
     assert_false(acl_table_allows(rules, &request, NULL));
     request.host = "::1";
     assert_true(acl_table_allows(rules, &request, NULL));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rules_never_exceed_the_pattern_and_equal_it_unless_reported),
-        cmocka_unit_test(test_common_patterns_are_exact),
-        cmocka_unit_test(test_queue_is_writable_only_if_the_user_could_send_to_it),
-        cmocka_unit_test(test_guest_has_rights_only_on_loopback),
-    };
-    return cmocka_run_group_tests(tests, NULL, clear);
 }

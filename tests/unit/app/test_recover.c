@@ -9,13 +9,11 @@
 #include "node/partition/skips.h"
 #include "node/transaction/runtime.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RECORDS = 20, MS = 1000000, TIMEOUT_MS = 20000, TRANSACTION_MS = 5000 };
 
@@ -132,13 +130,14 @@ static void open_cluster(uint64_t seed, unsigned count, uint32_t partitions, uin
     run_for(3000);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     recovery_report_clear(&report);
     local_nodes_close(cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 /* ---- recovering ---- */
 
@@ -209,9 +208,8 @@ static void lose_3_to_5(void)
 
 /* ---- tests ---- */
 
-static void test_check_shows_survivors_and_changes_nothing(void **state)
+TEST(test_check_shows_survivors_and_changes_nothing)
 {
-    (void)state;
     open_cluster(1, 3, 1, 3);
     write_records(0, "a");
     lose_2_and_3();
@@ -229,9 +227,8 @@ static void test_check_shows_survivors_and_changes_nothing(void **state)
     AWAIT(all_are_ready());
 }
 
-static void test_recovery_with_wrong_nodes_is_rejected(void **state)
+TEST(test_recovery_with_wrong_nodes_is_rejected)
 {
-    (void)state;
     open_cluster(2, 3, 1, 3);
     kill_node(3);
     expect(1, "23", true, ERR_UNSAFE, "node 2 is not lost: node 1 can reach it");
@@ -243,9 +240,8 @@ static void test_recovery_with_wrong_nodes_is_rejected(void **state)
     assert_int_equal(metadata_node_count(cluster_metadata(node(1))), 3);
 }
 
-static void test_node_that_only_another_survivor_reaches_is_not_lost(void **state)
+TEST(test_node_that_only_another_survivor_reaches_is_not_lost)
 {
-    (void)state;
     open_cluster(3, 3, 1, 3);
     local_nodes_disable_relays(&nodes);
     sim_link_cut(nodes.hosts[0], nodes.hosts[2]);
@@ -254,9 +250,8 @@ static void test_node_that_only_another_survivor_reaches_is_not_lost(void **stat
     expect(1, "3", true, ERR_UNSAFE, "node 3 is not lost: node 2 can reach it");
 }
 
-static void test_recovery_of_one_node_of_three_keeps_records_and_skips_ids(void **state)
+TEST(test_recovery_of_one_node_of_three_keeps_records_and_skips_ids)
 {
-    (void)state;
     open_cluster(4, 3, 1, 3);
     write_records(0, "a");
     lose_2_and_3();
@@ -285,9 +280,8 @@ static void test_recovery_of_one_node_of_three_keeps_records_and_skips_ids(void 
     assert_int_equal(count_records(0, RECORDS, "b"), RECORDS);
 }
 
-static void test_survivor_that_restarted_without_majority_recovers(void **state)
+TEST(test_survivor_that_restarted_without_majority_recovers)
 {
-    (void)state;
     open_cluster(5, 3, 1, 3);
     write_records(0, "a");
     lose_2_and_3();
@@ -307,9 +301,8 @@ static void on_fatal(void *data, int status, const char *message)
     *(int *)data = status;
 }
 
-static void test_lost_nodes_that_return_are_turned_away(void **state)
+TEST(test_lost_nodes_that_return_are_turned_away)
 {
-    (void)state;
     static int statuses[2];
     open_cluster(6, 3, 1, 3);
     lose_2_and_3();
@@ -350,9 +343,8 @@ static void assert_both_survivors_serve(void)
     (void)await_partition_leader(cluster, "late", 0);
 }
 
-static void test_survivors_that_differ_continue_with_highest_log(void **state)
+TEST(test_survivors_that_differ_continue_with_highest_log)
 {
-    (void)state;
     lose_three_of_five_while_node_1_lags(7);
     check(1, "345");
     assert_non_null(reported("late", 0));
@@ -363,7 +355,7 @@ static void test_survivors_that_differ_continue_with_highest_log(void **state)
     assert_both_survivors_serve();
 }
 
-static void test_recovery_interrupted_by_crash_can_be_repeated(void **state)
+TEST(test_recovery_interrupted_by_crash_can_be_repeated)
 {
     for (uint64_t round = 0; round < 16; round++) {
         if (round > 0)
@@ -379,9 +371,8 @@ static void test_recovery_interrupted_by_crash_can_be_repeated(void **state)
     }
 }
 
-static void test_partition_without_survivor_restarts_empty_despite_deleted_records(void **state)
+TEST(test_partition_without_survivor_restarts_empty_despite_deleted_records)
 {
-    (void)state;
     int32_t epoch_before, epoch;
     open_cluster(8, 5, 10, 2);
     uint32_t index = find_partition(false, false), unaffected = find_partition(true, true);
@@ -403,9 +394,8 @@ static void test_partition_without_survivor_restarts_empty_despite_deleted_recor
     assert_true(epoch > epoch_before);
 }
 
-static void test_partitions_recover_while_metadata_log_has_majority(void **state)
+TEST(test_partitions_recover_while_metadata_log_has_majority)
 {
-    (void)state;
     open_cluster(9, 3, 3, 2);
     uint32_t index = find_partition(true, false);
     write_records(index, "a");
@@ -439,7 +429,7 @@ static unsigned count_announced_jumps(uint32_t partitions, const char *lost)
     return count;
 }
 
-static void test_only_replica_on_survivor_keeps_its_offsets(void **state)
+TEST(test_only_replica_on_survivor_keeps_its_offsets)
 {
     for (int restarts = 0; restarts < 2; restarts++) {
         if (restarts)
@@ -460,9 +450,8 @@ static void test_only_replica_on_survivor_keeps_its_offsets(void **state)
     assert_true(write_records(3, "c") > UINT32_MAX);
 }
 
-static void test_log_with_surviving_majority_keeps_its_offsets(void **state)
+TEST(test_log_with_surviving_majority_keeps_its_offsets)
 {
-    (void)state;
     open_cluster(17, 5, 10, 3);
     const uint32_t intact = find_partition(true, true);
     write_records(intact, "a");
@@ -472,9 +461,8 @@ static void test_log_with_surviving_majority_keeps_its_offsets(void **state)
 }
 
 /* The missing end of its metadata may have moved the partition away. */
-static void test_only_replica_jumps_if_survivor_has_corrupt_metadata(void **state)
+TEST(test_only_replica_jumps_if_survivor_has_corrupt_metadata)
 {
-    (void)state;
     open_cluster(18, 3, 3, 1);
     lose_2_and_3();
     journal_put_corrupt(node(1)->options.journal, METADATA_GROUP_ID, true);
@@ -483,9 +471,8 @@ static void test_only_replica_jumps_if_survivor_has_corrupt_metadata(void **stat
     assert_int_equal(count_announced_jumps(3, "23"), 3);
 }
 
-static void test_partitions_of_removed_node_recover(void **state)
+TEST(test_partitions_of_removed_node_recover)
 {
-    (void)state;
     open_cluster(14, 3, 3, 2);
     uint32_t index = find_partition(true, false);
     write_records(index, "a");
@@ -503,9 +490,8 @@ static void test_partitions_of_removed_node_recover(void **state)
     AWAIT(partition_on(1, index)->move == NULL && partition_has_replica(partition_on(1, index), 2));
 }
 
-static void test_corrupt_survivor_continues_with_its_remaining_records(void **state)
+TEST(test_corrupt_survivor_continues_with_its_remaining_records)
 {
-    (void)state;
     open_cluster(15, 3, 1, 3);
     write_records(0, "a");
     lose_2_and_3();
@@ -519,9 +505,8 @@ static void test_corrupt_survivor_continues_with_its_remaining_records(void **st
     assert_int_equal(write_records(0, "b"), skip_end(0, RECORDS));
 }
 
-static void test_wiped_survivor_is_refilled_by_intact_one(void **state)
+TEST(test_wiped_survivor_is_refilled_by_intact_one)
 {
-    (void)state;
     open_cluster(10, 3, 1, 3);
     write_records(0, "a");
     kill_node(1);
@@ -536,9 +521,8 @@ static void test_wiped_survivor_is_refilled_by_intact_one(void **state)
     assert_int_equal(count_records(0, 0, "a"), RECORDS);
 }
 
-static void test_queue_keeps_its_messages(void **state)
+TEST(test_queue_keeps_its_messages)
 {
-    (void)state;
     static struct test_publisher publisher;
     static struct test_receiver receiver;
     struct visitor visitor;
@@ -560,9 +544,8 @@ static void test_queue_keeps_its_messages(void **state)
 }
 
 /* Node 1 has the transaction's record, and its coordinator's state is lost. */
-static void test_transaction_without_coordinator_is_aborted_and_producer_gets_new_id(void **state)
+TEST(test_transaction_without_coordinator_is_aborted_and_producer_gets_new_id)
 {
-    (void)state;
     static struct test_producer producer, idle;
     open_cluster(12, 3, 1, 3);
     test_producer_open(&producer, cluster, "open", TRANSACTION_V2);
@@ -598,9 +581,8 @@ static void ignore_name(void *data, const char *name)
     (void)data, (void)name;
 }
 
-static void test_directory_that_metadata_has_lost_is_kept(void **state)
+TEST(test_directory_that_metadata_has_lost_is_kept)
 {
-    (void)state;
     char path[256];
     open_cluster(13, 3, 1, 3);
     lose_2_and_3();
@@ -613,31 +595,4 @@ static void test_directory_that_metadata_has_lost_is_kept(void **state)
     AWAIT(all_are_ready());
     run_for(3000);
     assert_int_equal(env_dir_list(local_nodes_env(cluster, 0), path, ignore_name, NULL), 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_check_shows_survivors_and_changes_nothing),
-        TEST(test_recovery_with_wrong_nodes_is_rejected),
-        TEST(test_node_that_only_another_survivor_reaches_is_not_lost),
-        TEST(test_recovery_of_one_node_of_three_keeps_records_and_skips_ids),
-        TEST(test_survivor_that_restarted_without_majority_recovers),
-        TEST(test_lost_nodes_that_return_are_turned_away),
-        TEST(test_survivors_that_differ_continue_with_highest_log),
-        TEST(test_recovery_interrupted_by_crash_can_be_repeated),
-        TEST(test_partition_without_survivor_restarts_empty_despite_deleted_records),
-        TEST(test_partitions_recover_while_metadata_log_has_majority),
-        TEST(test_only_replica_on_survivor_keeps_its_offsets),
-        TEST(test_log_with_surviving_majority_keeps_its_offsets),
-        TEST(test_only_replica_jumps_if_survivor_has_corrupt_metadata),
-        TEST(test_partitions_of_removed_node_recover),
-        TEST(test_corrupt_survivor_continues_with_its_remaining_records),
-        TEST(test_wiped_survivor_is_refilled_by_intact_one),
-        TEST(test_queue_keeps_its_messages),
-        TEST(test_transaction_without_coordinator_is_aborted_and_producer_gets_new_id),
-        TEST(test_directory_that_metadata_has_lost_is_kept),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,15 @@
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_start_reports_conflict_when_directory_or_port_is_in_use(void **state)
+/* Each test gets a new node. */
+TEST_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_start_reports_conflict_when_directory_or_port_is_in_use)
 {
     struct local_nodes *cluster = *state;
     struct node *second;
@@ -30,7 +31,7 @@ static void test_start_reports_conflict_when_directory_or_port_is_in_use(void **
     assert_non_null(strstr(error.message, "peer-port"));
 }
 
-static void test_records_survive_a_restart(void **state)
+TEST(test_records_survive_a_restart)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -62,7 +63,7 @@ static bool has_reason(void *data)
 
 /* The node must refuse to start, even if the cluster id matches, because the two new peers would bootstrap a
  * cluster without its topics. The error message must not suggest setting cluster-id. */
-static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(void **state)
+TEST(test_single_node_fails_but_keeps_its_data_when_restarted_with_peers)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -96,15 +97,3 @@ static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(
     client_close(&c);
 }
 
-/* Each test gets a new node. */
-#define TEST(name) cmocka_unit_test_setup_teardown(name, local_nodes_set_up_one, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_start_reports_conflict_when_directory_or_port_is_in_use),
-        TEST(test_records_survive_a_restart),
-        TEST(test_single_node_fails_but_keeps_its_data_when_restarted_with_peers),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -13,12 +13,10 @@
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, EXPIRY_MS = 5000, LONG_MS = 4 * EXPIRY_MS, GRACE_MS = 30000 };
 
@@ -58,6 +56,8 @@ static int tear_down(void **state)
     client_close(&client);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void on_set(struct cluster_op *op)
 {
@@ -122,11 +122,10 @@ static int count_messages(const char *operation, const char *queue)
 
 /* ---- roles ---- */
 
-static void test_only_primary_accepts_writes_and_changes(void **state)
+TEST(test_only_primary_accepts_writes_and_changes)
 {
     static const enum cluster_role roles[] = {ROLE_DEMOTED, ROLE_SUPERSEDED, ROLE_STANDBY, ROLE_RESTORING};
     static struct test_publisher publisher;
-    (void)state;
     visitor_declare_exclusive(&visitor, "transient");
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
     for (unsigned i = 0; i < sizeof roles / sizeof *roles; i++) {
@@ -153,7 +152,7 @@ static void test_only_primary_accepts_writes_and_changes(void **state)
     assert_int_equal(count_messages("receiveMessages", "q"), 1);
 }
 
-static void test_standby_manages_its_users(void **state)
+TEST_WITH(test_standby_manages_its_users, NULL, tear_down)
 {
     *state = cluster;
     local_nodes_open_with_users(cluster, unit_seed(), NODES, (const char *const[]){NULL}, NULL);
@@ -162,7 +161,7 @@ static void test_standby_manages_its_users(void **state)
     assert_int_equal(client_run(&client, NULL, "createUser", "{'name': 'u', 'password': 'any horse'}"), 0);
 }
 
-static void test_login_is_not_rejected_before_the_restore(void **state)
+TEST_WITH(test_login_is_not_rejected_before_the_restore, NULL, tear_down)
 {
     const struct kafka_sasl_authenticate_request request = {{(const unsigned char *)"junk", 4}};
     struct kafka_client c;
@@ -182,10 +181,9 @@ static void test_login_is_not_rejected_before_the_restore(void **state)
     kafka_client_close(&c);
 }
 
-static void test_restarted_nodes_stay_fenced_and_serve_reads(void **state)
+TEST(test_restarted_nodes_stay_fenced_and_serve_reads)
 {
     struct client reader;
-    (void)state;
     assert_int_equal(produce_one(), 0);
     set_state(ROLE_SUPERSEDED, false);
     client_close(&client);
@@ -207,10 +205,9 @@ static void test_restarted_nodes_stay_fenced_and_serve_reads(void **state)
     assert_int_equal(publish("q"), 0);
 }
 
-static void test_consumer_ends_and_its_message_returns_after_resume(void **state)
+TEST(test_consumer_ends_and_its_message_returns_after_resume)
 {
     static struct test_receiver receiver;
-    (void)state;
     assert_int_equal(publish("q"), 0);
     test_consume(&receiver, &visitor, queue_id, 1);
     AWAIT(receiver.count == 1);
@@ -222,10 +219,9 @@ static void test_consumer_ends_and_its_message_returns_after_resume(void **state
     AWAIT(count_messages("receiveMessages", "q") == 1);
 }
 
-static void test_overdue_transaction_is_aborted_only_after_resume(void **state)
+TEST(test_overdue_transaction_is_aborted_only_after_resume)
 {
     static struct test_producer p;
-    (void)state;
     test_producer_open(&p, cluster, "id", TRANSACTION_V1);
     assert_int_equal(test_producer_init(&p, EXPIRY_MS), 0);
     assert_int_equal(test_producer_add(&p, "t", 0), 0);
@@ -254,12 +250,11 @@ static int16_t commit_offset(void)
     return error;
 }
 
-static void test_kafka_clients_get_errors_that_they_retry(void **state)
+TEST(test_kafka_clients_get_errors_that_they_retry)
 {
     struct kafka_client c;
     struct kafka_produce_response response;
     struct bytes batch = {0};
-    (void)state;
     AWAIT(commit_offset() == 0);
     run_ms(3000);
     set_state(ROLE_DEMOTED, false);
@@ -278,11 +273,10 @@ static void test_kafka_clients_get_errors_that_they_retry(void **state)
     AWAIT(commit_offset() == 0);
 }
 
-static void test_consumers_of_superseded_cluster_get_final_errors(void **state)
+TEST(test_consumers_of_superseded_cluster_get_final_errors)
 {
     static struct test_receiver receiver;
     static struct test_producer p;
-    (void)state;
     AWAIT(commit_offset() == 0);
     test_producer_open(&p, cluster, "id", TRANSACTION_V1);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
@@ -295,10 +289,9 @@ static void test_consumers_of_superseded_cluster_get_final_errors(void **state)
     receiver_close(receiver.receiver, NULL, NULL);
 }
 
-static void test_amqp_connections_close_with_the_role(void **state)
+TEST(test_amqp_connections_close_with_the_role)
 {
     struct amqp_client c[2];
-    (void)state;
     for (unsigned i = 0; i < 2; i++)
         amqp_client_open(&c[i], cluster->env, node_amqp_port(cluster->nodes[0]), NULL);
     amqp_client_consume(&c[0], "q", "tag");
@@ -311,9 +304,8 @@ static void test_amqp_connections_close_with_the_role(void **state)
     }
 }
 
-static void test_name_is_not_reported_missing_before_the_restore(void **state)
+TEST(test_name_is_not_reported_missing_before_the_restore)
 {
-    (void)state;
     set_state(ROLE_RESTORING, false);
     assert_int_equal(client_run(&client, NULL, "getTopic", "{'topic': 'later'}"), ERR_NOT_PRIMARY);
     assert_int_equal(count_messages("receiveMessages", "later"), ERR_NOT_PRIMARY);
@@ -329,10 +321,9 @@ static void test_name_is_not_reported_missing_before_the_restore(void **state)
 }
 
 #if HAS_NATS
-static void test_jetstream_reports_the_role(void **state)
+TEST(test_jetstream_reports_the_role)
 {
     static struct nats_client c;
-    (void)state;
     nats_client_open(&c, cluster, 0, NULL);
     assert_contains(
         nats_client_request(&c, "$JS.API.STREAM.CREATE.S", NULL, "{\"name\":\"S\",\"subjects\":[\"s\"]}"),
@@ -355,10 +346,9 @@ static void test_jetstream_reports_the_role(void **state)
 #endif
 
 #if HAS_SQS
-static void test_sqs_is_unavailable_with_the_role(void **state)
+TEST(test_sqs_is_unavailable_with_the_role)
 {
     struct sqs_client c = {.cluster = cluster};
-    (void)state;
     set_state(ROLE_DEMOTED, false);
     assert_string_equal(sqs_client_call(&c, "SendMessage", "{'QueueUrl': 'q', 'MessageBody': 'm'}"),
                         "ServiceUnavailable");
@@ -389,9 +379,8 @@ static bool has_queue(const char *name)
     return client_run(&client, NULL, "getQueue", "{'queue': '%s'}", name) == 0;
 }
 
-static void test_nothing_expires_until_the_pause_ends(void **state)
+TEST(test_nothing_expires_until_the_pause_ends)
 {
-    (void)state;
     assert_int_equal(
         client_run(&client, NULL, "alterTopic", "{'topic': 't', 'settings': {'retention.ms': '5000'}}"), 0);
     uint64_t short_lived = visitor_declare(&visitor, "short-lived", "ttl=5s");
@@ -416,9 +405,8 @@ static void test_nothing_expires_until_the_pause_ends(void **state)
     assert_false(status_contains("flotilla restore finish"));
 }
 
-static void test_offsets_do_not_age_during_an_outage(void **state)
+TEST(test_offsets_do_not_age_during_an_outage)
 {
-    (void)state;
     run_ms(2 * EXPIRY_MS); /* A younger process expires nothing. */
     AWAIT(commit_offset() == 0);
     for (unsigned i = 0; i < NODES; i++)
@@ -446,10 +434,9 @@ static void stop(struct http_client *http, struct http_transfer *transfer)
     (void)http, (void)transfer;
 }
 
-static void test_webhook_fires_only_on_active_primary(void **state)
+TEST(test_webhook_fires_only_on_active_primary)
 {
     static struct http_client silent_server = {post, stop};
-    (void)state;
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(cluster, i)->http = &silent_server;
     set_state(ROLE_PRIMARY, true);
@@ -462,31 +449,4 @@ static void test_webhook_fires_only_on_active_primary(void **state)
     assert_int_equal(posts, 0);
     set_state(ROLE_PRIMARY, false);
     AWAIT(posts == 1);
-}
-
-int main(void)
-{
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_only_primary_accepts_writes_and_changes),
-        cmocka_unit_test_teardown(test_standby_manages_its_users, tear_down),
-        cmocka_unit_test_teardown(test_login_is_not_rejected_before_the_restore, tear_down),
-        TEST(test_restarted_nodes_stay_fenced_and_serve_reads),
-        TEST(test_consumer_ends_and_its_message_returns_after_resume),
-        TEST(test_overdue_transaction_is_aborted_only_after_resume),
-        TEST(test_kafka_clients_get_errors_that_they_retry),
-        TEST(test_consumers_of_superseded_cluster_get_final_errors),
-        TEST(test_amqp_connections_close_with_the_role),
-        TEST(test_name_is_not_reported_missing_before_the_restore),
-#if HAS_NATS
-        TEST(test_jetstream_reports_the_role),
-#endif
-#if HAS_SQS
-        TEST(test_sqs_is_unavailable_with_the_role),
-#endif
-        TEST(test_nothing_expires_until_the_pause_ends),
-        TEST(test_offsets_do_not_age_during_an_outage),
-        TEST(test_webhook_fires_only_on_active_primary),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,12 +7,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { INTERVAL_MS = 2000, FIRST_ENTRY_POSITION = 70 };
 
@@ -55,10 +53,9 @@ static void corrupt_first_entry(const struct raft_group *g)
     assert_int_equal(sim_disk_flip(cluster.hosts[0], path, FIRST_ENTRY_POSITION), 0);
 }
 
-static void test_scrub_repairs_the_log_of_every_raft_group(void **state)
+TEST(test_scrub_repairs_the_log_of_every_raft_group)
 {
     unsigned corrupted = 0;
-    (void)state;
     open_cluster(3, 1);
     struct consensus *c = cluster.nodes[0]->consensus;
     LIST_FOR_EACH (node, &c->groups) {
@@ -109,9 +106,8 @@ static void check_repair(void)
     assert_true(topic("t") != NULL && topic("u") != NULL);
 }
 
-static void test_single_node_repairs_its_corrupt_metadata_log_from_memory(void **state)
+TEST(test_single_node_repairs_its_corrupt_metadata_log_from_memory)
 {
-    (void)state;
     for (unsigned restarts = 0; restarts < 2; restarts++) {
         open_cluster(1, 1);
         if (restarts > 0)
@@ -144,9 +140,8 @@ static void force_recovery(void)
     create_another_topic();
 }
 
-static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(void **state)
+TEST(test_single_node_that_has_lost_metadata_waits_for_forced_recovery)
 {
-    (void)state;
     open_cluster(1, 1);
     uint64_t lost_group_id = topic("t")->partitions[1].raft_group_id;
     stop_and_corrupt_metadata();
@@ -165,23 +160,11 @@ static void test_single_node_that_has_lost_metadata_waits_for_forced_recovery(vo
     local_nodes_close(&cluster);
 }
 
-static void test_forced_recovery_takes_the_lost_metadata_from_another_core(void **state)
+TEST(test_forced_recovery_takes_the_lost_metadata_from_another_core)
 {
-    (void)state;
     open_cluster(1, 2);
     stop_and_corrupt_metadata();
     force_recovery();
     assert_non_null(topic("t"));
     local_nodes_close(&cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scrub_repairs_the_log_of_every_raft_group),
-        cmocka_unit_test(test_single_node_repairs_its_corrupt_metadata_log_from_memory),
-        cmocka_unit_test(test_single_node_that_has_lost_metadata_waits_for_forced_recovery),
-        cmocka_unit_test(test_forced_recovery_takes_the_lost_metadata_from_another_core),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

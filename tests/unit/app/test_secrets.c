@@ -8,11 +8,9 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/certificates.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -122,6 +120,8 @@ static int set_up_with_key(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_with_key, local_nodes_tear_down);
+
 static int set_up_without_key(void **state)
 {
     local_nodes_open_simulated(*state = cluster, unit_seed(), NODES, NULL);
@@ -130,9 +130,8 @@ static int set_up_without_key(void **state)
 
 /* ---- tests ---- */
 
-static void test_secret_never_reaches_a_disk_unless_sabotaged(void **state)
+TEST(test_secret_never_reaches_a_disk_unless_sabotaged)
 {
-    (void)state;
     declare(1, "q");
     declare(2, "q"); /* The declaration is equivalent. */
     assert_int_equal(disks_with(SECRET), 0);
@@ -146,12 +145,11 @@ static void test_secret_never_reaches_a_disk_unless_sabotaged(void **state)
     assert_int_equal(disks_with(SECRET), NODES);
 }
 
-static void test_ciphertext_is_useless_for_another_owner_or_after_a_change(void **state)
+TEST(test_ciphertext_is_useless_for_another_owner_or_after_a_change)
 {
     char text[SECRET_TEXT_SIZE], out[SECRET_TEXT_SIZE];
     const struct cluster *c = nodes.nodes[0]->cluster;
     const struct secret_owner owner = {"webhook-secret", "a", "bc"};
-    (void)state;
     assert_ptr_equal(cluster_encrypt_secret(c, owner, SECRET, text), text);
     assert_string_equal(cluster_decrypt_secret(c, owner, text, out), SECRET);
     assert_null(cluster_decrypt_secret(c, (struct secret_owner){"callback-secret", "a", "bc"}, text, out));
@@ -164,9 +162,9 @@ static void test_ciphertext_is_useless_for_another_owner_or_after_a_change(void 
 }
 
 /* The crash interrupts the encryption or the erasure at a point that the seed selects. */
-static void test_clear_text_leaves_the_disks_once_the_last_node_has_the_key(void **state)
+TEST_WITH(test_clear_text_leaves_the_disks_once_the_last_node_has_the_key, set_up_without_key,
+          local_nodes_tear_down)
 {
-    (void)state;
     declare(0, "q");
     for (unsigned i = 0; i < NODES - 1; i++) {
         restart_with(i, OLD_KEY);
@@ -192,10 +190,9 @@ static void test_clear_text_leaves_the_disks_once_the_last_node_has_the_key(void
     }
 }
 
-static void test_rotation_keeps_secrets_readable_and_erases_former_ciphertext(void **state)
+TEST(test_rotation_keeps_secrets_readable_and_erases_former_ciphertext)
 {
     char former[SECRET_TEXT_SIZE];
-    (void)state;
     declare(0, "q");
     strcpy(former, queue_on(0, "q")->settings.callback_secret);
     for (unsigned step = 0; step < 2 * NODES; step++) {
@@ -209,10 +206,9 @@ static void test_rotation_keeps_secrets_readable_and_erases_former_ciphertext(vo
     assert_int_equal(disks_with(former), 0);
 }
 
-static void test_node_with_wrong_key_neither_reads_nor_stores_secrets(void **state)
+TEST(test_node_with_wrong_key_neither_reads_nor_stores_secrets)
 {
     char out[SECRET_TEXT_SIZE];
-    (void)state;
     declare(0, "q");
     restart_with(2, NEW_KEY);
     declare(0, "other");
@@ -224,18 +220,4 @@ static void test_node_with_wrong_key_neither_reads_nor_stores_secrets(void **sta
     restart_with(2, OLD_KEY);
     assert_true(can_read(2, "q") && can_read(2, "other"));
     assert_int_equal(disks_with(SECRET), 0);
-}
-
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_secret_never_reaches_a_disk_unless_sabotaged, set_up_with_key),
-        TEST(test_ciphertext_is_useless_for_another_owner_or_after_a_change, set_up_with_key),
-        TEST(test_clear_text_leaves_the_disks_once_the_last_node_has_the_key, set_up_without_key),
-        TEST(test_rotation_keeps_secrets_readable_and_erases_former_ciphertext, set_up_with_key),
-        TEST(test_node_with_wrong_key_neither_reads_nor_stores_secrets, set_up_with_key),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,11 +7,9 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, RUNS = 2, PHASE_MESSAGES = 12, MESSAGES = 3 * PHASE_MESSAGES, ATTEMPTS = 200 };
 
@@ -108,25 +106,14 @@ static unsigned simulate(uint64_t seed, enum sabotage sabotage)
     return faults;
 }
 
-static void test_stopped_subscription_loses_nothing_through_crashes(void **state)
+TEST(test_stopped_subscription_loses_nothing_through_crashes)
 {
-    (void)state;
     for (uint64_t i = 0; i < RUNS; i++)
         assert_int_equal(simulate(unit_seed() + 2 * i, SABOTAGE_NONE), 0);
 }
 
-static void test_sabotage_is_detected(void **state)
+TEST(test_sabotage_is_detected)
 {
-    (void)state;
     if (SABOTAGE_IS_BUILT)
         assert_true(simulate(unit_seed(), SABOTAGE_DELETED_USER_SERVED) > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_stopped_subscription_loses_nothing_through_crashes),
-        cmocka_unit_test(test_sabotage_is_detected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

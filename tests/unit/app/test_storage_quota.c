@@ -8,11 +8,9 @@
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, BODY_BYTES = 4096, FITTING = 200, LIMIT_BYTES = FITTING * BODY_BYTES * NODES };
 
@@ -35,6 +33,8 @@ static int set_up(void **state)
                       &(struct quota_change){.changes_storage = true, .storage_bytes = LIMIT_BYTES}, on_done);
     return await_call(cluster, &outcome);
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static struct test_publisher *open_publisher(unsigned index)
 {
@@ -75,9 +75,8 @@ static bool is_near_quota(unsigned confirmed)
     return confirmed > FITTING * 8 / 10 && confirmed < FITTING * 12 / 10;
 }
 
-static void test_quota_holds_across_leaders_and_consuming_frees_it(void **state)
+TEST(test_quota_holds_across_leaders_and_consuming_frees_it)
 {
-    (void)state;
     uint64_t id = visitor_declare(&f->at[0], "q", "partitions=6");
     unsigned confirmed = flood("q", id);
     assert_true(is_near_quota(confirmed));
@@ -89,17 +88,15 @@ static void test_quota_holds_across_leaders_and_consuming_frees_it(void **state)
     assert_true(is_near_quota(flood("other", visitor_declare(&f->at[0], "other", "partitions=3"))));
 }
 
-static void test_checker_detects_ignored_quota(void **state)
+TEST(test_checker_detects_ignored_quota)
 {
-    (void)state;
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(cluster, i)->sabotage = SABOTAGE_STORAGE_QUOTA_IGNORED;
     assert_false(is_near_quota(flood("q", visitor_declare(&f->at[0], "q", "partitions=6"))));
 }
 
-static void test_usage_survives_elections_and_restarts(void **state)
+TEST(test_usage_survives_elections_and_restarts)
 {
-    (void)state;
     visitor_declare(&f->at[0], "empty", "partitions=3");
     flood("q", visitor_declare(&f->at[0], "q", "partitions=3"));
     router_fixture_run(f, 1000);
@@ -135,9 +132,8 @@ static void assert_usage_of_bob(bool has_messages)
     }
 }
 
-static void test_usage_follows_owners_quotas_and_deletions(void **state)
+TEST(test_usage_follows_owners_quotas_and_deletions)
 {
-    (void)state;
     visitor_declare(&f->at[0], "q", "");
     struct test_publisher *p = open_publisher(0);
     test_publish(p, "q", 1);
@@ -154,10 +150,9 @@ static void test_usage_follows_owners_quotas_and_deletions(void **state)
     assert_usage_of_bob(false);
 }
 
-static void test_dead_letters_move_at_the_limit_and_count_for_the_same_owner(void **state)
+TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner)
 {
     const struct queue_meta *dead;
-    (void)state;
     uint64_t id = visitor_declare(&f->at[0], "q", "");
     unsigned confirmed = flood("q", id);
     test_consume(&f->receivers[0], &f->at[1], id, FITTING);
@@ -171,9 +166,8 @@ static void test_dead_letters_move_at_the_limit_and_count_for_the_same_owner(voi
     assert_in_range(used_bytes(2), LIMIT_BYTES * 9 / 10, LIMIT_BYTES * 12 / 10);
 }
 
-static void test_transient_queue_counts_once_it_spills(void **state)
+TEST(test_transient_queue_counts_once_it_spills)
 {
-    (void)state;
     local_nodes_stop_node(cluster, 0, true);
     cluster->configs[0].queue_transient_bytes = LIMIT_BYTES;
     local_nodes_start_node(cluster, 0);
@@ -188,11 +182,10 @@ static void test_transient_queue_counts_once_it_spills(void **state)
 }
 
 /* An exchange copies each dead letter into several queues. */
-static void test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost(void **state)
+TEST(test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost)
 {
     enum { QUEUES = 6 };
     uint64_t copies[QUEUES];
-    (void)state;
     for (unsigned i = 0; i < QUEUES; i++) {
         char name[16];
         snprintf(name, sizeof name, "copy%u", i);
@@ -222,11 +215,10 @@ static void test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost(void
     }
 }
 
-static void test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling(void **state)
+TEST(test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling)
 {
     enum { QUEUES = 24 };
     uint64_t copies[QUEUES];
-    (void)state;
     for (unsigned i = 0; i < QUEUES; i++) {
         char name[16];
         snprintf(name, sizeof name, "copy%u", i);
@@ -256,9 +248,8 @@ static void test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceilin
     }
 }
 
-static void test_subscriber_counts_the_dead_letters_that_it_declines(void **state)
+TEST(test_subscriber_counts_the_dead_letters_that_it_declines)
 {
-    (void)state;
     uint64_t small = visitor_declare(&f->at[0], "small", "max-message-bytes=1024"),
              other = visitor_declare(&f->at[0], "other", "");
     visitor_bind(&f->at[0], "amq.fanout", "small", "");
@@ -270,9 +261,8 @@ static void test_subscriber_counts_the_dead_letters_that_it_declines(void **stat
     assert_int_equal(visitor_describe(&f->at[0], small).removed[QUEUE_RULE_DECLINED], 20);
 }
 
-static void test_restarted_node_learns_size_of_log_without_leader(void **state)
+TEST(test_restarted_node_learns_size_of_log_without_leader)
 {
-    (void)state;
     uint64_t id = visitor_declare(&f->at[0], "q", "replicas=1");
     unsigned lost = visitor_find_leader(&f->at[0], id), restarted = (lost + 1) % NODES;
     flood("q", id);
@@ -294,9 +284,8 @@ static void publish_with_id(struct test_publisher *p, const char *id)
                      (struct publication){.routing_key = "q", .record = {.headers = &h, .header_count = 1}});
 }
 
-static void test_duplicate_is_confirmed_at_the_limit(void **state)
+TEST(test_duplicate_is_confirmed_at_the_limit)
 {
-    (void)state;
     uint64_t id = visitor_declare(&f->at[0], "q", "dedup-window=1h");
     struct test_publisher *p = open_publisher(0);
     publish_with_id(p, "stored");
@@ -316,24 +305,4 @@ static void test_duplicate_is_confirmed_at_the_limit(void **state)
     assert_int_equal(p->status[first + 2], 0);
     assert_true(p->is_duplicate[first] && p->is_duplicate[first + 2]);
     assert_int_equal(visitor_describe(&f->at[0], id).ready, first - 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_quota_holds_across_leaders_and_consuming_frees_it),
-        TEST(test_checker_detects_ignored_quota),
-        TEST(test_transient_queue_counts_once_it_spills),
-        TEST(test_usage_survives_elections_and_restarts),
-        TEST(test_usage_follows_owners_quotas_and_deletions),
-        TEST(test_restarted_node_learns_size_of_log_without_leader),
-        TEST(test_duplicate_is_confirmed_at_the_limit),
-        TEST(test_dead_letters_move_at_the_limit_and_count_for_the_same_owner),
-        TEST(test_copied_dead_letters_wait_at_their_ceiling_and_none_is_lost),
-        TEST(test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling),
-        TEST(test_subscriber_counts_the_dead_letters_that_it_declines),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,11 +3,9 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     SEED = 42,
@@ -39,6 +37,8 @@ static int setup(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, local_nodes_tear_down);
+
 static void count(void *data, const char *name)
 {
     (void)name;
@@ -65,9 +65,8 @@ static void send_create(struct kafka_client *c, const char *name)
     kafka_client_send(c, KAFKA_API_CREATE_TOPICS, 7, &request);
 }
 
-static void test_topic_deleted_during_creation_leaves_no_directories(void **state)
+TEST(test_topic_deleted_during_creation_leaves_no_directories)
 {
-    (void)state;
     unsigned before[NODES];
     for (unsigned i = 0; i < NODES; i++)
         before[i] = count_directories(i);
@@ -91,13 +90,4 @@ static void test_topic_deleted_during_creation_leaves_no_directories(void **stat
         kafka_client_close(&creator);
         kafka_client_close(&deleter);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_topic_deleted_during_creation_leaves_no_directories, setup,
-                                        local_nodes_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,12 +16,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, OLD = 2 /* Index of the node with the older binary. */, WAIT_MAX_MS = 30000 };
 enum { CURRENT = FEATURE_LEVEL_MAX, NEXT = FEATURE_LEVEL_MAX + 1 };
@@ -152,9 +150,12 @@ static int set_up_mixed(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_mixed, local_nodes_tear_down);
+
 /* ---- a new cluster ---- */
 
-static void test_new_cluster_has_queues_although_one_node_stops_at_the_first_election(void **state)
+TEST_WITH(test_new_cluster_has_queues_although_one_node_stops_at_the_first_election, NULL,
+          local_nodes_tear_down)
 {
     static struct local_nodes cluster;
     static struct test_publisher publisher;
@@ -173,14 +174,14 @@ static void test_new_cluster_has_queues_although_one_node_stops_at_the_first_ele
     publisher_destroy(publisher.publisher);
 }
 
-static void test_new_cluster_is_ready_at_the_level_that_all_founders_support(void **state)
+TEST_WITH(test_new_cluster_is_ready_at_the_level_that_all_founders_support, NULL, local_nodes_tear_down)
 {
     assert_levels(*state = found_cluster(NODES), NEXT);
 }
 
 /* ---- the upgrade ---- */
 
-static void test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once(void **state)
+TEST(test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once)
 {
     struct local_nodes *cluster = *state;
     sim_run_for(cluster->sim, NS_PER_S);
@@ -190,7 +191,7 @@ static void test_mixed_version_cluster_keeps_its_level_and_registers_each_node_o
     assert_levels(cluster, CURRENT);
 }
 
-static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped(void **state)
+TEST(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped)
 {
     struct local_nodes *cluster = *state;
     local_nodes_stop_node(cluster, 1, true);
@@ -203,7 +204,7 @@ static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped
     assert_levels(cluster, CURRENT);
 }
 
-static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
+TEST(test_dry_run_reports_level_and_still_allows_rollback)
 {
     struct local_nodes *cluster = *state;
     restart_with_max_level(cluster, OLD, NEXT);
@@ -216,7 +217,7 @@ static void test_dry_run_reports_level_and_still_allows_rollback(void **state)
     assert_levels(cluster, CURRENT);
 }
 
-static void test_upgrade_makes_every_data_directory_reject_old_binary(void **state)
+TEST(test_upgrade_makes_every_data_directory_reject_old_binary)
 {
     struct local_nodes *cluster = *state;
     struct error error;
@@ -237,7 +238,7 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     }
 }
 
-static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
+TEST(test_upgrade_right_after_node_freezes_changes_nothing)
 {
     struct local_nodes *cluster = *state;
     restart_with_max_level(cluster, OLD, NEXT);
@@ -251,7 +252,7 @@ static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
     assert_false(reports_incomplete_upgrade(cluster, 0));
 }
 
-static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(void **state)
+TEST(test_upgrade_interrupted_while_preparing_reports_end_of_rollback)
 {
     struct local_nodes *cluster = *state;
     bool done = false;
@@ -282,7 +283,7 @@ static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(voi
     assert_false(reports_incomplete_upgrade(cluster, 1));
 }
 
-static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback(void **state)
+TEST(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback)
 {
     struct local_nodes *cluster = *state;
     bool done = false;
@@ -301,7 +302,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     assert_non_null(strstr(last_failure.message, "rollback is no longer possible"));
 }
 
-static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
+TEST(test_old_binary_on_empty_disk_is_rejected_as_peer)
 {
     struct local_nodes *cluster = *state;
     restart_with_max_level(cluster, OLD, NEXT);
@@ -334,7 +335,7 @@ static void on_proposal_done(struct proposal *p, int status)
     (void)p, (void)status;
 }
 
-static void test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snapshot(void **state)
+TEST(test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snapshot)
 {
     struct local_nodes *cluster = *state;
     struct bytes snapshot = {0};
@@ -354,7 +355,7 @@ static void test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snap
     bytes_close(&snapshot);
 }
 
-static void test_entries_and_requests_of_the_next_level_are_rejected(void **state)
+TEST(test_entries_and_requests_of_the_next_level_are_rejected)
 {
     struct local_nodes *cluster = *state;
     struct cluster *c = cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1);
@@ -378,7 +379,7 @@ static void test_entries_and_requests_of_the_next_level_are_rejected(void **stat
                      ERR_UNSUPPORTED);
 }
 
-static void test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_batch(void **state)
+TEST(test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_batch)
 {
     struct local_nodes *cluster = *state;
     bool done[2] = {false, false};
@@ -451,7 +452,7 @@ static void await_stopped_replica(struct local_nodes *cluster, unsigned index, u
     assert_int_equal(metadata_version(g->metadata), version);
 }
 
-static void test_unknown_command_stops_metadata_replica_even_after_restart(void **state)
+TEST_WITH(test_unknown_command_stops_metadata_replica_even_after_restart, set_up_new, local_nodes_tear_down)
 {
     struct local_nodes *cluster = *state;
     use_small_limits(cluster);
@@ -480,7 +481,7 @@ static void on_reply(void *data, int status, const Flotilla__ControllerResponse 
     *(int *)data = status != 0 ? status : reply->error;
 }
 
-static void test_controller_rejects_request_with_unknown_field(void **state)
+TEST_WITH(test_controller_rejects_request_with_unknown_field, set_up_new, local_nodes_tear_down)
 {
     struct local_nodes *cluster = *state;
     Flotilla__PauseBalancer body = FLOTILLA__PAUSE_BALANCER__INIT;
@@ -515,41 +516,12 @@ static void recover_from_trimmed_log(struct local_nodes *cluster, bool has_new_d
     append_commands(cluster, 1);
 }
 
-static void test_node_behind_trimmed_log_recovers_from_snapshot(void **state)
+TEST_WITH(test_node_behind_trimmed_log_recovers_from_snapshot, set_up_new, local_nodes_tear_down)
 {
     recover_from_trimmed_log(*state, false);
 }
 
-static void test_wiped_node_recovers_from_snapshot_of_trimmed_log(void **state)
+TEST_WITH(test_wiped_node_recovers_from_snapshot_of_trimmed_log, set_up_new, local_nodes_tear_down)
 {
     recover_from_trimmed_log(*state, true);
-}
-
-#define NEW(name)   cmocka_unit_test_setup_teardown(name, set_up_new, local_nodes_tear_down)
-#define MIXED(name) cmocka_unit_test_setup_teardown(name, set_up_mixed, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_new_cluster_has_queues_although_one_node_stops_at_the_first_election,
-                                  local_nodes_tear_down),
-        cmocka_unit_test_teardown(test_new_cluster_is_ready_at_the_level_that_all_founders_support,
-                                  local_nodes_tear_down),
-        MIXED(test_mixed_version_cluster_keeps_its_level_and_registers_each_node_once),
-        MIXED(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped),
-        MIXED(test_dry_run_reports_level_and_still_allows_rollback),
-        MIXED(test_upgrade_makes_every_data_directory_reject_old_binary),
-        MIXED(test_upgrade_right_after_node_freezes_changes_nothing),
-        MIXED(test_upgrade_interrupted_while_preparing_reports_end_of_rollback),
-        MIXED(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback),
-        MIXED(test_old_binary_on_empty_disk_is_rejected_as_peer),
-        MIXED(test_additions_are_used_only_after_the_upgrade_and_survive_in_a_snapshot),
-        MIXED(test_entries_and_requests_of_the_next_level_are_rejected),
-        MIXED(test_setting_of_the_next_level_asks_for_the_upgrade_and_spares_its_batch),
-        NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
-        NEW(test_controller_rejects_request_with_unknown_field),
-        NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
-        NEW(test_wiped_node_recovers_from_snapshot_of_trimmed_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

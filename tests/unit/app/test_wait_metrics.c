@@ -4,10 +4,8 @@
 #include "node/partition/metrics.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, NODES = 3, ROUNDS = 10, SLOW_MS = 10, FAULT_MS = 40 };
 
@@ -90,18 +88,21 @@ static void slow_down_disks(uint64_t leader_ms, uint64_t follower_ms)
 }
 
 /* The leader is slightly slower, so the followers commit each batch before it has stored it. */
-static void test_slow_disks_count_as_local_sync(void **state)
+TEST_FUNCTION(test_slow_disks_count_as_local_sync)
 {
-    (void)state;
     slow_down_disks(FAULT_MS + 2, FAULT_MS);
     for (unsigned i = 0; i < ROUNDS; i++)
         send_and_confirm();
     expect_slow(0, ROUNDS, 0);
 }
 
-static void test_local_sync_includes_the_running_one(void **state)
+TEST_CASE("test_slow_disks_count_as_local_sync with_topic", test_slow_disks_count_as_local_sync, with_topic,
+          router_fixture_tear_down, NULL);
+TEST_CASE("test_slow_disks_count_as_local_sync with_queue", test_slow_disks_count_as_local_sync, with_queue,
+          router_fixture_tear_down, NULL);
+
+TEST_FUNCTION(test_local_sync_includes_the_running_one)
 {
-    (void)state;
     slow_down_disks(FAULT_MS, FAULT_MS);
     test_publisher_open(&f.publishers[1], &f.at[f.leader], (struct publisher_options){0});
     test_publish(&f.publishers[1], "q", 1);
@@ -114,19 +115,25 @@ static void test_local_sync_includes_the_running_one(void **state)
     assert_int_equal(count_above(stage(STAGE_STORE), FAULT_MS * 3 / 2), before + 1);
 }
 
-static void test_slow_followers_count_as_replication(void **state)
+TEST_CASE("test_local_sync_includes_the_running_one with_queue", test_local_sync_includes_the_running_one,
+          with_queue, router_fixture_tear_down, NULL);
+
+TEST_FUNCTION(test_slow_followers_count_as_replication)
 {
-    (void)state;
     slow_down_disks(1, FAULT_MS);
     for (unsigned i = 0; i < ROUNDS; i++)
         send_and_confirm();
     expect_slow(0, 0, ROUNDS);
 }
 
+TEST_CASE("test_slow_followers_count_as_replication with_topic", test_slow_followers_count_as_replication,
+          with_topic, router_fixture_tear_down, NULL);
+TEST_CASE("test_slow_followers_count_as_replication with_queue", test_slow_followers_count_as_replication,
+          with_queue, router_fixture_tear_down, NULL);
+
 /* The request waits in its socket, so no stage includes the stall. */
-static void test_busy_loop_counts_as_lag_for_its_duration(void **state)
+TEST_FUNCTION(test_busy_loop_counts_as_lag_for_its_duration)
 {
-    (void)state;
     send_and_confirm();
     sim_loop_freeze(local_nodes_env(&f.cluster, f.leader));
     send_one();
@@ -136,9 +143,13 @@ static void test_busy_loop_counts_as_lag_for_its_duration(void **state)
     expect_slow(4, 0, 0);
 }
 
-static void test_idle_loop_is_not_sampled(void **state)
+TEST_CASE("test_busy_loop_counts_as_lag_for_its_duration with_topic",
+          test_busy_loop_counts_as_lag_for_its_duration, with_topic, router_fixture_tear_down, NULL);
+TEST_CASE("test_busy_loop_counts_as_lag_for_its_duration with_queue",
+          test_busy_loop_counts_as_lag_for_its_duration, with_queue, router_fixture_tear_down, NULL);
+
+TEST_FUNCTION(test_idle_loop_is_not_sampled)
 {
-    (void)state;
     send_and_confirm();
     router_fixture_run(&f, 1000);
     uint64_t samples = loop_lag()->count;
@@ -146,6 +157,9 @@ static void test_idle_loop_is_not_sampled(void **state)
     assert_true(samples > 0);
     assert_int_equal(loop_lag()->count, samples);
 }
+
+TEST_CASE("test_idle_loop_is_not_sampled with_queue", test_idle_loop_is_not_sampled, with_queue,
+          router_fixture_tear_down, NULL);
 
 static uint64_t syncs(const char *labels)
 {
@@ -155,9 +169,8 @@ static uint64_t syncs(const char *labels)
     return (uint64_t)value;
 }
 
-static void test_syncs_by_kind_add_up_to_those_of_the_disk(void **state)
+TEST_FUNCTION(test_syncs_by_kind_add_up_to_those_of_the_disk)
 {
-    (void)state;
     for (unsigned i = 0; i < ROUNDS; i++)
         send_and_confirm();
     router_fixture_run(&f, 100);
@@ -167,23 +180,5 @@ static void test_syncs_by_kind_add_up_to_those_of_the_disk(void **state)
     assert_int_equal(syncs("kind=\"other\""), sim_disk_sync_count(f.cluster.hosts[f.leader]) - frames);
 }
 
-#define TEST(name, set_up)                                                                                   \
-    {                                                                                                        \
-#name " " #set_up, name, set_up, router_fixture_tear_down, NULL                                      \
-    }
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_slow_disks_count_as_local_sync, with_topic),
-        TEST(test_slow_disks_count_as_local_sync, with_queue),
-        TEST(test_slow_followers_count_as_replication, with_topic),
-        TEST(test_slow_followers_count_as_replication, with_queue),
-        TEST(test_busy_loop_counts_as_lag_for_its_duration, with_topic),
-        TEST(test_busy_loop_counts_as_lag_for_its_duration, with_queue),
-        TEST(test_local_sync_includes_the_running_one, with_queue),
-        TEST(test_idle_loop_is_not_sampled, with_queue),
-        TEST(test_syncs_by_kind_add_up_to_those_of_the_disk, with_queue),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_CASE("test_syncs_by_kind_add_up_to_those_of_the_disk with_queue",
+          test_syncs_by_kind_add_up_to_those_of_the_disk, with_queue, router_fixture_tear_down, NULL);

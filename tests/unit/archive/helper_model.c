@@ -4,12 +4,10 @@
 #include "proto/schema/storage.pb-c.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const uint32_t old_voters[] = {7, 8, 9};
 

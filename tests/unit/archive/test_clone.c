@@ -19,13 +19,11 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 #define MS     UINT64_C(1000000)
@@ -46,9 +44,8 @@ static void adjust(struct node_config *config)
     config->cleaner_check_ms = config->retention_check_ms = 200;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     bucket = sim_bucket_create();
     local_nodes_start_simulated(cluster, unit_seed(), NODES);
     for (unsigned i = 0; i < NODES; i++) {
@@ -63,14 +60,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&admin);
     local_nodes_close(cluster);
     sim_bucket_destroy(bucket);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static const struct metadata *metadata(void)
 {
@@ -173,9 +171,8 @@ static int64_t suggested_ms(void)
     return (int64_t)timegm(&parts) * 1000 + strtol(fraction, NULL, 10);
 }
 
-static void test_deleted_topic_returns_without_its_retention_and_is_archived(void **state)
+TEST(test_deleted_topic_returns_without_its_retention_and_is_archived)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 3, 'settings': {'retention.ms': '3600000', "
                        "'max.message.bytes': '5000', 'subjects.republish': 'a b'}}");
     write_records("t", 30, 60);
@@ -217,9 +214,8 @@ static void test_deleted_topic_returns_without_its_retention_and_is_archived(voi
     json_decref(expected);
 }
 
-static void test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that(void **state)
+TEST(test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that)
 {
-    (void)state;
     uint8_t id[16];
     create_topic(&admin, "t", 1, NODES, id);
     write_records("t", 1, 3);
@@ -238,9 +234,8 @@ static void test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that
     assert_int_equal(partition_count_offsets(leading_replica("copy", 0), 0, end), 5);
 }
 
-static void test_copies_begin_above_what_their_names_may_have_had(void **state)
+TEST(test_copies_begin_above_what_their_names_may_have_had)
 {
-    (void)state;
     const int64_t floor = INT64_C(500000000000000); /* A loss with a wrong clock has set it. */
     RUN("createTopic", "{'name': 't', 'partitions': 1}");
     RUN("putQueue", "{'queue': 'q'}");
@@ -255,9 +250,8 @@ static void test_copies_begin_above_what_their_names_may_have_had(void **state)
     assert_true(metadata_topic_by_id(metadata(), queue->topic_id)->offset_floor > floor);
 }
 
-static void test_search_finds_a_brief_recent_name_and_a_lasting_older_one(void **state)
+TEST(test_search_finds_a_brief_recent_name_and_a_lasting_older_one)
 {
-    (void)state;
     RUN("createTopic", "{'name': '%s', 'partitions': 1}", "lasting");
     int64_t times_ms[40];
     for (unsigned i = 0; i < 40; i++) {
@@ -283,10 +277,9 @@ static void send_to_all(struct test_producer *p)
         assert_int_equal(test_producer_send(p, "t", i), 0);
 }
 
-static void test_open_transactions_end_as_their_coordinators_had_decided(void **state)
+TEST(test_open_transactions_end_as_their_coordinators_had_decided)
 {
     static struct test_producer decided, undecided;
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': %d}", NODES);
     test_producer_open(&decided, cluster, "decided", TRANSACTION_V2);
     test_producer_open(&undecided, cluster, "undecided", TRANSACTION_V2);
@@ -320,9 +313,8 @@ static void test_open_transactions_end_as_their_coordinators_had_decided(void **
     json_decref(found);
 }
 
-static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void **state)
+TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'cleanup.policy': 'compact', "
                        "'segment.bytes': '65536', 'max.compaction.lag.ms': '300'}}");
     write_records("t", 10, 150);
@@ -344,9 +336,8 @@ static void test_compacted_topic_keeps_its_offsets_and_is_compacted_further(void
 
 /* The first removal is in the snapshot, and the second in an entry after it. Without its queue, the clone of
  * a topic with interest retention would be emptied. */
-static void test_removed_records_stay_removed_and_the_others_stay(void **state)
+TEST(test_removed_records_stay_removed_and_the_others_stay)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'retention.policy': 'interest'}}");
     RUN("putQueue", "{'queue': 'q', 'settings': {'topic': 't'}}");
     write_records("t", 1, 20);
@@ -369,9 +360,8 @@ static uint64_t stored_bytes(const char *topic)
 }
 
 /* The first copy may come from the old extents, and the second comes from a log that had gaps. */
-static void test_topic_with_reclaimed_segments_keeps_its_offsets(void **state)
+TEST(test_topic_with_reclaimed_segments_keeps_its_offsets)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'segment.bytes': '65536'}}");
     write_records("t", 1, 200);
     (void)await_restore_point();
@@ -419,9 +409,8 @@ static void expect_messages(const char *queue, const unsigned *numbers, unsigned
         assert_int_equal(receiver.messages[i].number, numbers[i]);
 }
 
-static void test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica(void **state)
+TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica)
 {
-    (void)state;
     uint64_t id =
         visitor_declare(&visitor, "q", "priorities=2 replicas=1 ttl=1h max-length=100 max-attempts=7");
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
@@ -500,9 +489,8 @@ static int begin_chain(const char *topic, int64_t number)
     return status;
 }
 
-static void test_copy_detects_the_duplicates_of_removed_messages(void **state)
+TEST(test_copy_detects_the_duplicates_of_removed_messages)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1, 'settings': {'dedup.window.ms': '3600000'}}");
     visitor_declare(&visitor, "q", "dedup-window=1h");
     test_publisher_open(&publisher, &visitor, (struct publisher_options){0});
@@ -530,9 +518,8 @@ static void test_copy_detects_the_duplicates_of_removed_messages(void **state)
     publisher_destroy(publisher.publisher);
 }
 
-static void test_attached_and_dead_letter_queues_are_restored(void **state)
+TEST(test_attached_and_dead_letter_queues_are_restored)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1}");
     uint64_t id = visitor_declare(&visitor, "q", "topic=t");
     visitor_declare(&visitor, "sibling", "topic=t");
@@ -570,9 +557,8 @@ static void on_committed(void *data, int status, const char *text)
     *(struct call_outcome *)data = (struct call_outcome){true, status};
 }
 
-static void test_queue_transaction_without_its_markers_is_restored_as_decided(void **state)
+TEST(test_queue_transaction_without_its_markers_is_restored_as_decided)
 {
-    (void)state;
     static struct test_receiver receivers[NODES];
     static const char *const names[NODES] = {"a", "b", "c"}, *const copies[NODES] = {"x", "y", "z"};
     struct call_outcome outcome = {0};
@@ -634,9 +620,8 @@ static bool is_sealed(unsigned node, uint64_t raft_group_id)
     return group.snapshot.size > 0;
 }
 
-static void test_job_resumes_after_power_failures(void **state)
+TEST(test_job_resumes_after_power_failures)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 18}");
     write_records("t", 200, 100);
     json_t *expected = read_topic("t");
@@ -703,9 +688,8 @@ static void assert_whole_restore_drops_job(void)
     bytes_close(&snapshot);
 }
 
-static void test_job_that_ends_early_leaves_nothing(void **state)
+TEST(test_job_that_ends_early_leaves_nothing)
 {
-    (void)state;
     RUN("createTopic", "{'name': 't', 'partitions': 1}");
     write_records("t", 1, 50);
     int64_t at_ms = await_restore_point();
@@ -744,26 +728,4 @@ static void test_job_that_ends_early_leaves_nothing(void **state)
     AWAIT(job()->state == CLONE_FAILED);
     assert_non_null(strstr(job()->failure, "data/"));
     AWAIT(!has_files(0, clone_job_partition(job(), 0)->raft_group_id));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_deleted_topic_returns_without_its_retention_and_is_archived),
-        TEST(test_topic_that_returns_under_its_name_skips_and_its_copy_knows_that),
-        TEST(test_copies_begin_above_what_their_names_may_have_had),
-        TEST(test_search_finds_a_brief_recent_name_and_a_lasting_older_one),
-        TEST(test_open_transactions_end_as_their_coordinators_had_decided),
-        TEST(test_compacted_topic_keeps_its_offsets_and_is_compacted_further),
-        TEST(test_removed_records_stay_removed_and_the_others_stay),
-        TEST(test_topic_with_reclaimed_segments_keeps_its_offsets),
-        TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica),
-        TEST(test_copy_detects_the_duplicates_of_removed_messages),
-        TEST(test_attached_and_dead_letter_queues_are_restored),
-        TEST(test_queue_transaction_without_its_markers_is_restored_as_decided),
-        TEST(test_job_resumes_after_power_failures),
-        TEST(test_job_that_ends_early_leaves_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the reader and the filler against archives that a model writes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/archive/catalog/history.h"
 #include "node/consensus/raft_group.h"
@@ -212,9 +209,8 @@ static void append_and_cut(unsigned cuts, unsigned batches)
 
 /* ---- tests ---- */
 
-static void test_many_groups_share_requests_syncs_and_files(void **state)
+TEST(test_many_groups_share_requests_syncs_and_files)
 {
-    (void)state;
     enum { CUTS = 30 };
     begin(GROUPS_MAX);
     segment_bytes = 1 << 20;
@@ -237,9 +233,8 @@ static void test_many_groups_share_requests_syncs_and_files(void **state)
     end();
 }
 
-static void test_fill_of_complete_logs_downloads_nothing_and_undoes_a_seal(void **state)
+TEST(test_fill_of_complete_logs_downloads_nothing_and_undoes_a_seal)
 {
-    (void)state;
     begin(3);
     append_and_cut(3, 5);
     model_snapshot(&m, 1);
@@ -261,9 +256,8 @@ static void count_name(void *count, const char *name)
     ++*(unsigned *)count;
 }
 
-static void test_fill_erases_other_logs(void **state)
+TEST(test_fill_erases_other_logs)
 {
-    (void)state;
     unsigned directories = 0;
     struct journal_group left;
     begin(3);
@@ -280,9 +274,8 @@ static void test_fill_erases_other_logs(void **state)
     end();
 }
 
-static void test_following_trims_the_log_and_downloads_only_new_entries(void **state)
+TEST(test_following_trims_the_log_and_downloads_only_new_entries)
 {
-    (void)state;
     begin(1);
     m.record_bytes = 500;
     for (unsigned cut = 0; cut < 20; cut++) {
@@ -296,9 +289,8 @@ static void test_following_trims_the_log_and_downloads_only_new_entries(void **s
     end();
 }
 
-static void test_log_that_ends_inside_a_gap_continues(void **state)
+TEST(test_log_that_ends_inside_a_gap_continues)
 {
-    (void)state;
     begin(1);
     append_and_cut(1, 10);
     fill();
@@ -315,9 +307,8 @@ static void test_log_that_ends_inside_a_gap_continues(void **state)
     end();
 }
 
-static void test_log_that_would_miss_a_tombstone_starts_over(void **state)
+TEST(test_log_that_would_miss_a_tombstone_starts_over)
 {
-    (void)state;
     begin(1);
     append_and_cut(1, 10);
     fill();
@@ -334,9 +325,8 @@ static void test_log_that_would_miss_a_tombstone_starts_over(void **state)
     end();
 }
 
-static void test_cleaned_offset_is_that_of_the_least_cleaned_extent(void **state)
+TEST(test_cleaned_offset_is_that_of_the_least_cleaned_extent)
 {
-    (void)state;
     begin(1);
     append_and_cut(3, 10);
     model_compact(&m, 0, 4, 6);
@@ -349,9 +339,8 @@ static void test_cleaned_offset_is_that_of_the_least_cleaned_extent(void **state
     end();
 }
 
-static void test_log_far_larger_than_the_archive_starts_over(void **state)
+TEST(test_log_far_larger_than_the_archive_starts_over)
 {
-    (void)state;
     begin(1);
     m.record_bytes = 1000;
     append_and_cut(1, 50);
@@ -367,9 +356,8 @@ static void test_log_far_larger_than_the_archive_starts_over(void **state)
 }
 
 /* The new history has the same offsets, and ends before, at and after the old one. */
-static void test_diverged_log_starts_over(void **state)
+TEST(test_diverged_log_starts_over)
 {
-    (void)state;
     begin(4);
     for (unsigned id = 0; id < 4; id++) {
         model_append(&m, id, 5);
@@ -395,9 +383,8 @@ static void on_history(struct history_req *req, int status)
     *(bool *)req->data = true;
 }
 
-static void test_earlier_restore_point_does_not_inherit_a_later_compaction(void **state)
+TEST(test_earlier_restore_point_does_not_inherit_a_later_compaction)
 {
-    (void)state;
     bool is_done = false;
     struct history_req req = {.data = &is_done};
     struct catalog earlier;
@@ -423,9 +410,8 @@ static void test_earlier_restore_point_does_not_inherit_a_later_compaction(void 
     end();
 }
 
-static void test_bad_object_is_named(void **state)
+TEST(test_bad_object_is_named)
 {
-    (void)state;
     begin(2);
     append_and_cut(4, 5);
     sim_bucket_corrupt(m.store, m.object_names[3], 300);
@@ -441,9 +427,8 @@ static void test_bad_object_is_named(void **state)
     end();
 }
 
-static void test_invalid_batch_in_an_intact_object_is_rejected(void **state)
+TEST(test_invalid_batch_in_an_intact_object_is_rejected)
 {
-    (void)state;
     begin(1);
     model_append(&m, 0, 5);
     m.groups[0].entries[4].batch.data[70] ^= 1;
@@ -454,9 +439,8 @@ static void test_invalid_batch_in_an_intact_object_is_rejected(void **state)
     end();
 }
 
-static void test_corrupt_local_log_starts_over(void **state)
+TEST(test_corrupt_local_log_starts_over)
 {
-    (void)state;
     begin(1);
     append_and_cut(1, 5);
     fill();
@@ -469,9 +453,8 @@ static void test_corrupt_local_log_starts_over(void **state)
     end();
 }
 
-static void test_full_disk_fails_and_the_fill_can_be_repeated(void **state)
+TEST(test_full_disk_fails_and_the_fill_can_be_repeated)
 {
-    (void)state;
     begin(4);
     m.record_bytes = 20000;
     append_and_cut(3, 5);
@@ -487,9 +470,8 @@ static void test_full_disk_fails_and_the_fill_can_be_repeated(void **state)
     end();
 }
 
-static void test_failed_sync_is_reported_and_the_log_starts_over(void **state)
+TEST(test_failed_sync_is_reported_and_the_log_starts_over)
 {
-    (void)state;
     begin(1);
     append_and_cut(1, 5);
     fill();
@@ -503,9 +485,8 @@ static void test_failed_sync_is_reported_and_the_log_starts_over(void **state)
     end();
 }
 
-static void test_slow_disk_limits_the_bytes_in_memory(void **state)
+TEST(test_slow_disk_limits_the_bytes_in_memory)
 {
-    (void)state;
     enum { OBJECT_BYTES = 8 << 20, LIMIT_BYTES = (48 << 20) + (64 << 20) + OBJECT_BYTES };
     uint64_t most = 0;
     begin(2);
@@ -581,34 +562,14 @@ static void follow_with_interruptions(void)
     end();
 }
 
-static void test_random_histories_with_crashes_end_in_equal_logs(void **state)
+TEST(test_random_histories_with_crashes_end_in_equal_logs)
 {
-    (void)state;
     for (int runs = getenv("SEEDS") != NULL ? atoi(getenv("SEEDS")) : 10; runs > 0; runs--)
         follow_with_interruptions();
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_many_groups_share_requests_syncs_and_files),
-        cmocka_unit_test(test_fill_of_complete_logs_downloads_nothing_and_undoes_a_seal),
-        cmocka_unit_test(test_fill_erases_other_logs),
-        cmocka_unit_test(test_following_trims_the_log_and_downloads_only_new_entries),
-        cmocka_unit_test(test_log_that_ends_inside_a_gap_continues),
-        cmocka_unit_test(test_log_that_would_miss_a_tombstone_starts_over),
-        cmocka_unit_test(test_cleaned_offset_is_that_of_the_least_cleaned_extent),
-        cmocka_unit_test(test_log_far_larger_than_the_archive_starts_over),
-        cmocka_unit_test(test_diverged_log_starts_over),
-        cmocka_unit_test(test_earlier_restore_point_does_not_inherit_a_later_compaction),
-        cmocka_unit_test(test_bad_object_is_named),
-        cmocka_unit_test(test_invalid_batch_in_an_intact_object_is_rejected),
-        cmocka_unit_test(test_corrupt_local_log_starts_over),
-        cmocka_unit_test(test_full_disk_fails_and_the_fill_can_be_repeated),
-        cmocka_unit_test(test_failed_sync_is_reported_and_the_log_starts_over),
-        cmocka_unit_test(test_slow_disk_limits_the_bytes_in_memory),
-        cmocka_unit_test(test_random_histories_with_crashes_end_in_equal_logs),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -1,10 +1,7 @@
 /* Tests which settings fit a Location, and its copy in a data directory. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/archive/remote/location.h"
 #include "proto/error.h"
@@ -41,9 +38,8 @@ static void assert_rejected(const Flotilla__Remote__Location *l, const struct lo
     assert_non_null(strstr(error.message, cause));
 }
 
-static void test_rotation_needs_both_keys(void **state)
+TEST(test_rotation_needs_both_keys)
 {
-    (void)state;
     Flotilla__Remote__Location *l = extend(NULL, &old_first, 5);
     assert_true(location_is_writable(l, &old_key));
     assert_true(location_is_readable(l, &new_first, NULL));
@@ -56,9 +52,8 @@ static void test_rotation_needs_both_keys(void **state)
     location_free(l);
 }
 
-static void test_encryption_begins_only_with_unencrypted_objects_readable(void **state)
+TEST(test_encryption_begins_only_with_unencrypted_objects_readable)
 {
-    (void)state;
     Flotilla__Remote__Location *l = extend(NULL, &no_key, 0);
     assert_rejected(l, &new_key, "archive-unencrypted is not set");
     l = extend(l, &new_or_none, 0);
@@ -66,17 +61,15 @@ static void test_encryption_begins_only_with_unencrypted_objects_readable(void *
     location_free(l);
 }
 
-static void test_url_ignores_query_and_final_slash(void **state)
+TEST(test_url_ignores_query_and_final_slash)
 {
     char url[CONFIG_PATH_SIZE];
-    (void)state;
     assert_string_equal(location_url(URL "/?region=x", url), URL);
     assert_string_equal(location_url("file:///a?b/", url), "file:///a?b");
 }
 
-static void test_copy_guards_directory_and_is_kept_on_full_disk(void **state)
+TEST(test_copy_guards_directory_and_is_kept_on_full_disk)
 {
-    (void)state;
     struct sim *sim = sim_create(1);
     struct sim_host *host = sim_host_create(sim, "node");
     struct env *env = sim_host_env(host);
@@ -94,15 +87,4 @@ static void test_copy_guards_directory_and_is_kept_on_full_disk(void **state)
     assert_int_equal(location_file_check(env, "/d", &new_key, &error), 0);
     location_free(l);
     sim_destroy(sim);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rotation_needs_both_keys),
-        cmocka_unit_test(test_encryption_begins_only_with_unencrypted_objects_readable),
-        cmocka_unit_test(test_url_ignores_query_and_final_slash),
-        cmocka_unit_test(test_copy_guards_directory_and_is_kept_on_full_disk),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

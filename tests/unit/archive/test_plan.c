@@ -3,12 +3,9 @@
 #include "node/archive/backup/plan.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUP = 7, NODES = 3, ENTRY_BYTES = 100, FINAL_BYTES = 64000, MERGE_COUNT = 4, ALL = 1 << 30 };
 enum {
@@ -34,10 +31,9 @@ static void set_end(Flotilla__Archive__Image *image, uint64_t last_index)
     image->size_bytes = (last_index + 1 - image->first_index) * ENTRY_BYTES;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static uint32_t voters[NODES] = {1, 2, 3};
-    (void)state;
     m = (struct model){.policy = {.final_bytes = FINAL_BYTES, .merge_count = MERGE_COUNT},
                        .terms = {2, 2, 2},
                        .previous_term = 2};
@@ -53,13 +49,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     catalog_clear(&m.catalog);
     id_map_close(&m.policy.emptied);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static Flotilla__Archive__Extent upload_range(const Flotilla__Archive__Range *range, uint64_t entries_max)
 {
@@ -136,18 +133,16 @@ static const struct catalog_group *archived(void)
     return catalog_group(&m.catalog, GROUP);
 }
 
-static void test_unchanged_groups_upload_nothing(void **state)
+TEST(test_unchanged_groups_upload_nothing)
 {
-    (void)state;
     assert_int_equal(take_cut(ALL), CONSISTENT);
     uint64_t before = m.uploaded_bytes;
     assert_int_equal(take_cut(ALL), CONSISTENT);
     assert_int_equal(m.uploaded_bytes, before);
 }
 
-static void test_leader_without_majority_in_its_term_leaves_group_stale(void **state)
+TEST(test_leader_without_majority_in_its_term_leaves_group_stale)
 {
-    (void)state;
     take_cut(ALL);
     set_end(&m.partition, 20);
     m.terms[1] = 3;
@@ -159,9 +154,8 @@ static void test_leader_without_majority_in_its_term_leaves_group_stale(void **s
     assert_int_equal(archived()->last_index, 20);
 }
 
-static void test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected(void **state)
+TEST(test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected)
 {
-    (void)state;
     m.partition.remote_sequence = 5;
     assert_int_equal(take_cut(ALL), STALE);
     m.partition.remote = catalog_pack_remote(&(struct remote_log){.sequence = 5, .first_offset = 9});
@@ -181,9 +175,8 @@ static void test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected(voi
     assert_int_equal(take_cut(ALL), STALE);
 }
 
-static void test_interrupted_upload_continues_with_next_cut(void **state)
+TEST(test_interrupted_upload_continues_with_next_cut)
 {
-    (void)state;
     set_end(&m.partition, 100);
     m.partition.snapshot_index = 70;
     assert_int_equal(take_cut(40), INCOMPLETE);
@@ -192,9 +185,8 @@ static void test_interrupted_upload_continues_with_next_cut(void **state)
     assert_int_equal(m.uploaded_bytes, (10 + 100 + 1) * ENTRY_BYTES);
 }
 
-static void test_log_trimmed_past_archive_starts_over_from_snapshot(void **state)
+TEST(test_log_trimmed_past_archive_starts_over_from_snapshot)
 {
-    (void)state;
     take_cut(ALL);
     m.partition.first_index = 50;
     m.partition.snapshot_index = 55;
@@ -205,9 +197,8 @@ static void test_log_trimmed_past_archive_starts_over_from_snapshot(void **state
     assert_int_equal(archived()->snapshot.last_index, 55);
 }
 
-static void test_diverged_log_is_not_appended_to_archive(void **state)
+TEST(test_diverged_log_is_not_appended_to_archive)
 {
-    (void)state;
     take_cut(ALL);
     set_end(&m.partition, 15);
     m.previous_term = m.partition.last_term = 4098;
@@ -217,9 +208,8 @@ static void test_diverged_log_is_not_appended_to_archive(void **state)
     assert_int_equal(archived()->extents[0].last_term, 4098);
 }
 
-static void test_archive_that_would_miss_tombstone_starts_over(void **state)
+TEST(test_archive_that_would_miss_tombstone_starts_over)
 {
-    (void)state;
     take_cut(ALL);
     set_end(&m.partition, 30);
     m.partition.snapshot_index = 30;
@@ -233,9 +223,8 @@ static void test_archive_that_would_miss_tombstone_starts_over(void **state)
     assert_int_equal(archived()->extent_count, 1);
 }
 
-static void test_compacted_log_is_refreshed_from_its_start(void **state)
+TEST(test_compacted_log_is_refreshed_from_its_start)
 {
-    (void)state;
     for (uint64_t last = 20000; last <= 60000; last += 20000) {
         set_end(&m.partition, last);
         take_cut(ALL);
@@ -251,9 +240,8 @@ static void test_compacted_log_is_refreshed_from_its_start(void **state)
     }
 }
 
-static void test_log_with_removals_is_refreshed_from_its_oldest_upload(void **state)
+TEST(test_log_with_removals_is_refreshed_from_its_oldest_upload)
 {
-    (void)state;
     for (int64_t i = 0; i < 3; i++) {
         set_end(&m.partition, 20000 * (uint64_t)(i + 1));
         take_cut(ALL);
@@ -267,10 +255,9 @@ static void test_log_with_removals_is_refreshed_from_its_oldest_upload(void **st
     assert_int_equal(archived()->extents[1].object_cut, catalog_number(&m.catalog));
 }
 
-static void test_small_extents_are_merged_at_limited_cost(void **state)
+TEST(test_small_extents_are_merged_at_limited_cost)
 {
     enum { CUTS = 3000, LEVELS = 5 }; /* 4^5 entries exceed FINAL_BYTES. */
-    (void)state;
     for (uint64_t i = 1; i <= CUTS; i++) {
         set_end(&m.partition, 10 + i);
         assert_int_equal(take_cut(ALL), CONSISTENT);
@@ -289,18 +276,16 @@ static uint64_t object_after_cleaning(uint32_t dead_bytes, int64_t expired_ms)
     return archived()->extents[0].object_cut;
 }
 
-static void test_extents_leave_object_that_is_mostly_unused_or_old(void **state)
+TEST(test_extents_leave_object_that_is_mostly_unused_or_old)
 {
-    (void)state;
     assert_int_equal(object_after_cleaning(9 * ENTRY_BYTES, -1), 1);
     assert_int_equal(object_after_cleaning(11 * ENTRY_BYTES, -1), 2);
     assert_int_equal(object_after_cleaning(0, 0), 1);
     assert_int_equal(object_after_cleaning(1, 0), 2);
 }
 
-static void test_cut_with_hole_is_rejected(void **state)
+TEST(test_cut_with_hole_is_rejected)
 {
-    (void)state;
     take_cut(ALL);
     struct slice packed = catalog_pack(&m.catalog, m.catalog.header);
     Flotilla__Archive__Cut *cut = flotilla__archive__cut__unpack(NULL, packed.size, packed.data);
@@ -312,8 +297,6 @@ static void test_cut_with_hole_is_rejected(void **state)
     slice_unref(&packed);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
 static void add_final_extents(unsigned count)
 {
     while (count-- > 0) {
@@ -322,9 +305,8 @@ static void add_final_extents(unsigned count)
     }
 }
 
-static void test_sections_of_any_size_give_the_same_catalog(void **state)
+TEST(test_sections_of_any_size_give_the_same_catalog)
 {
-    (void)state;
     add_final_extents(10);
     Flotilla__Archive__Header header = *m.catalog.header;
     header.full_cut = header.number;
@@ -353,9 +335,8 @@ static void test_sections_of_any_size_give_the_same_catalog(void **state)
     slice_unref(&expected);
 }
 
-static void test_long_log_is_examined_in_turns_that_reach_every_extent(void **state)
+TEST(test_long_log_is_examined_in_turns_that_reach_every_extent)
 {
-    (void)state;
     add_final_extents(500);
     const struct catalog_group *g = catalog_group(&m.catalog, GROUP);
     assert_int_equal(g->unchanged_count, g->extent_count - 1);
@@ -368,25 +349,4 @@ static void test_long_log_is_examined_in_turns_that_reach_every_extent(void **st
         assert_in_range(found, 1, 3);
         id_map_remove(&m.policy.emptied, g->extents[i].object_id);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_unchanged_groups_upload_nothing),
-        TEST(test_leader_without_majority_in_its_term_leaves_group_stale),
-        TEST(test_omitted_remote_log_is_the_catalogs_or_the_image_is_rejected),
-        TEST(test_interrupted_upload_continues_with_next_cut),
-        TEST(test_log_trimmed_past_archive_starts_over_from_snapshot),
-        TEST(test_diverged_log_is_not_appended_to_archive),
-        TEST(test_archive_that_would_miss_tombstone_starts_over),
-        TEST(test_compacted_log_is_refreshed_from_its_start),
-        TEST(test_log_with_removals_is_refreshed_from_its_oldest_upload),
-        TEST(test_small_extents_are_merged_at_limited_cost),
-        TEST(test_extents_leave_object_that_is_mostly_unused_or_old),
-        TEST(test_cut_with_hole_is_rejected),
-        TEST(test_sections_of_any_size_give_the_same_catalog),
-        TEST(test_long_log_is_examined_in_turns_that_reach_every_extent),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

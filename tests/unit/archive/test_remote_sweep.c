@@ -1,10 +1,7 @@
 /* Tests which objects the sweep of remote/ deletes, with catalogs that have the Raft group GROUP or none. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/archive/remote/sweep.h"
 #include "node/env/env_ops.h"
@@ -23,9 +20,8 @@ static struct remote_log remote;
 static Flotilla__Archive__Header header; /* For the next cut. */
 static bool is_done;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     model_open(&m, sim_create(seed), 1);
     flotilla__archive__header__init(&header);
     header.format = ARCHIVE_FORMAT;
@@ -34,9 +30,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     remote_log_close(&remote);
     sim_run_for(m.sim, NS_PER_S);
     model_stop(&m);
@@ -44,6 +39,8 @@ static int tear_down(void **state)
     model_free(&m);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void on_done(void *data)
 {
@@ -181,9 +178,8 @@ static uint64_t sweep(uint64_t boundary)
     return before - sim_bucket_counts(m.store).objects;
 }
 
-static void test_trimmed_chunks_stay_until_boundary_has_trimmed_them(void **state)
+TEST(test_trimmed_chunks_stay_until_boundary_has_trimmed_them)
 {
-    (void)state;
     add_chunks(4);
     add_page();
     trim(1);
@@ -197,9 +193,8 @@ static void test_trimmed_chunks_stay_until_boundary_has_trimmed_them(void **stat
     assert_true(has(4) && has(5));
 }
 
-static void test_orphans_are_deleted_unless_they_can_still_be_committed(void **state)
+TEST(test_orphans_are_deleted_unless_they_can_still_be_committed)
 {
-    (void)state;
     add_chunks(2);
     cut(BOUNDARY, TERM);
     add_chunks(1);
@@ -219,9 +214,8 @@ static void test_orphans_are_deleted_unless_they_can_still_be_committed(void **s
     assert_false(exists(name_of(GROUP, TERM, 3, 7)));
 }
 
-static void test_deleted_group_is_swept_and_later_group_is_not(void **state)
+TEST(test_deleted_group_is_swept_and_later_group_is_not)
 {
-    (void)state;
     add_chunks(3);
     upload(name_of(GROUP + 1, 1, 1, 0));
     cut(BOUNDARY, TERM);
@@ -231,10 +225,9 @@ static void test_deleted_group_is_swept_and_later_group_is_not(void **state)
     assert_true(exists(name_of(GROUP + 1, 1, 1, 0)));
 }
 
-static void test_partition_that_went_back_keeps_its_chunks(void **state)
+TEST(test_partition_that_went_back_keeps_its_chunks)
 {
     struct remote_log survivor = {0};
-    (void)state;
     add_chunks(3);
     remote_log_copy(&survivor, &remote);
     trim(2);
@@ -245,9 +238,8 @@ static void test_partition_that_went_back_keeps_its_chunks(void **state)
     assert_int_equal(sweep(BOUNDARY), 0);
 }
 
-static void test_partition_whose_term_went_back_keeps_chunks_of_window(void **state)
+TEST(test_partition_whose_term_went_back_keeps_chunks_of_window)
 {
-    (void)state;
     cut(BOUNDARY, TERM + 1);
     add_chunks(2);
     cut(2, TERM);
@@ -257,9 +249,8 @@ static void test_partition_whose_term_went_back_keeps_chunks_of_window(void **st
     assert_int_equal(sweep(3), 1);
 }
 
-static void test_only_restore_points_of_one_history_prove_anything(void **state)
+TEST(test_only_restore_points_of_one_history_prove_anything)
 {
-    (void)state;
     add_chunks(1);
     header.consistency = FLOTILLA__ARCHIVE__CONSISTENCY__STALE;
     header.stale_group_ids = (uint64_t[]){GROUP};
@@ -279,9 +270,8 @@ static void test_only_restore_points_of_one_history_prove_anything(void **state)
     assert_int_equal(sweep(3), 1);
 }
 
-static void test_cut_without_settled_group_proves_nothing(void **state)
+TEST(test_cut_without_settled_group_proves_nothing)
 {
-    (void)state;
     header.settled_group_id = 0;
     cut(BOUNDARY, 0);
     add_chunks(1);
@@ -291,9 +281,8 @@ static void test_cut_without_settled_group_proves_nothing(void **state)
     assert_int_equal(sweep(NEWEST), 1);
 }
 
-static void test_unreadable_page_protects_only_its_group(void **state)
+TEST(test_unreadable_page_protects_only_its_group)
 {
-    (void)state;
     add_chunks(3);
     add_page();
     trim(1);
@@ -306,9 +295,8 @@ static void test_unreadable_page_protects_only_its_group(void **state)
     assert_true(has(1) && has(2) && has(3));
 }
 
-static void test_long_log_is_swept_in_several_passes_and_can_be_abandoned(void **state)
+TEST(test_long_log_is_swept_in_several_passes_and_can_be_abandoned)
 {
-    (void)state;
     m.env->small_thresholds = 1u << THRESHOLD_REMOTE;
     add_chunks(1100);
     add_page();
@@ -325,21 +313,8 @@ static void test_long_log_is_swept_in_several_passes_and_can_be_abandoned(void *
         assert_int_equal(has(sequence), sequence > 1030);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_trimmed_chunks_stay_until_boundary_has_trimmed_them),
-        TEST(test_orphans_are_deleted_unless_they_can_still_be_committed),
-        TEST(test_deleted_group_is_swept_and_later_group_is_not),
-        TEST(test_partition_that_went_back_keeps_its_chunks),
-        TEST(test_partition_whose_term_went_back_keeps_chunks_of_window),
-        TEST(test_only_restore_points_of_one_history_prove_anything),
-        TEST(test_cut_without_settled_group_proves_nothing),
-        TEST(test_unreadable_page_protects_only_its_group),
-        TEST(test_long_log_is_swept_in_several_passes_and_can_be_abandoned),
-    };
     seed = unit_seed();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -2,12 +2,9 @@
 #include "node/cluster/metadata/log/metadata_secrets.h"
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/app/node_internal.h"
 #include "node/archive/catalog/reader.h"
@@ -101,9 +98,8 @@ static struct metadata *restore(struct metadata *archived, struct metadata *host
 
 /* ---- the metadata alone ---- */
 
-static void test_replication_factor_fits_the_host_and_can_grow_back(void **state)
+TEST(test_replication_factor_fits_the_host_and_can_grow_back)
 {
-    (void)state;
     for (uint32_t nodes = 1; nodes <= 5; nodes++) {
         struct metadata *m = with_nodes(7, 3);
         add_topic(m, NULL, "three", 1, 3, 0);
@@ -123,9 +119,8 @@ static void test_replication_factor_fits_the_host_and_can_grow_back(void **state
 }
 
 /* The nodes switch at different times, and the source's own disks may return afterwards. */
-static void test_restored_cluster_keeps_its_own_founding_id(void **state)
+TEST(test_restored_cluster_keeps_its_own_founding_id)
 {
-    (void)state;
     struct metadata *archived = with_nodes(7, 3), *host = with_nodes(7, 3);
     add_topic(archived, NULL, OFFSETS_TOPIC, 1, 3, 0);
     add_topic(host, NULL, OFFSETS_TOPIC, 1, 3, 0)->id[7] = 1;
@@ -137,9 +132,8 @@ static void test_restored_cluster_keeps_its_own_founding_id(void **state)
     metadata_destroy(m);
 }
 
-static void test_placement_spans_racks_and_changes_little_with_a_new_node(void **state)
+TEST(test_placement_spans_racks_and_changes_little_with_a_new_node)
 {
-    (void)state;
     static const char *const racks[] = {"a", "b", "c"};
     struct metadata *m = with_nodes(7, 3), *six = metadata_create(), *seven = metadata_create();
     const struct topic_meta *topic = add_topic(m, NULL, "t", PARTITIONS_MAX, 3, 0);
@@ -180,9 +174,8 @@ static void add_transient_queue(struct metadata *m)
     assert_int_equal(tables_add_binding(m->queues, &binding), 0);
 }
 
-static void test_nothing_refers_to_the_old_nodes(void **state)
+TEST(test_nothing_refers_to_the_old_nodes)
 {
-    (void)state;
     struct metadata *m = with_nodes(7, 3);
     Flotilla__PartitionRecord report = FLOTILLA__PARTITION_RECORD__INIT;
     Flotilla__MoveRecord move = FLOTILLA__MOVE_RECORD__INIT;
@@ -208,9 +201,8 @@ static void test_nothing_refers_to_the_old_nodes(void **state)
     metadata_destroy(m);
 }
 
-static void test_ids_skip_those_of_both_clusters(void **state)
+TEST(test_ids_skip_those_of_both_clusters)
 {
-    (void)state;
     const uint64_t large = UINT64_C(1) << 40, skipped = UINT64_C(1) << 32;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     m->next_producer_id = (int64_t)large;
@@ -246,7 +238,7 @@ static void add_user(struct metadata *m, const char *name, const char *password,
     m->access->has_salt_secret = true;
 }
 
-static void test_host_adds_only_users_that_the_archive_never_had(void **state)
+TEST(test_host_adds_only_users_that_the_archive_never_had)
 {
     static const struct {
         const char *name, *password;
@@ -255,7 +247,6 @@ static void test_host_adds_only_users_that_the_archive_never_had(void **state)
                  {"kept", "of-host", true},
                  {"deleted", NULL, true},
                  {"operator", "of-host", false}};
-    (void)state;
     for (size_t i = 0; i < sizeof users / sizeof users[0]; i++) {
         struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
         const char *name = users[i].name;
@@ -301,9 +292,8 @@ static bool app_reads(const struct metadata *m, const char *queue)
     return acl_table_contains(metadata_acls(m), &rule);
 }
 
-static void test_roles_come_only_from_the_archive(void **state)
+TEST(test_roles_come_only_from_the_archive)
 {
-    (void)state;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     struct acl rule = rule_of_app("q"), membership = acl_membership("User:app", "archived");
     rule.principal = "Role:archived";
@@ -320,10 +310,9 @@ static void test_roles_come_only_from_the_archive(void **state)
     metadata_destroy(m);
 }
 
-static void test_host_adds_no_scope_that_overlaps_an_archived_one(void **state)
+TEST(test_host_adds_no_scope_that_overlaps_an_archived_one)
 {
     static const char *const scopes[] = {"s", "s.eu.", "q.eu.", "s.", "t."}; /* The last two are kept. */
-    (void)state;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     struct acl rule = {ACL_SCOPE, ACL_LITERAL, "s.", "User:old", "*", ACL_ALTER, ACL_ALLOW};
     acl_table_add(m->access->acls, &rule);
@@ -376,9 +365,8 @@ static void import_app(struct metadata *m, const char *digest, char key_letter)
 }
 
 /* A restore passes through snapshots, so this also tests that they hold all of these. */
-static void test_hashes_permissions_and_policies_survive(void **state)
+TEST(test_hashes_permissions_and_policies_survive)
 {
-    (void)state;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     const struct acl by_hand = rule_of_app("by-hand");
     Flotilla__PolicyRecord policy = FLOTILLA__POLICY_RECORD__INIT;
@@ -426,9 +414,8 @@ static void test_hashes_permissions_and_policies_survive(void **state)
     metadata_destroy(m);
 }
 
-static void test_archive_of_a_higher_feature_level_is_rejected(void **state)
+TEST(test_archive_of_a_higher_feature_level_is_rejected)
 {
-    (void)state;
     struct metadata *m = with_nodes(7, 3), *host = with_nodes(1, 1);
     struct bytes packed;
     bytes_init(&packed);
@@ -562,9 +549,8 @@ static void check_partition(struct local_nodes *c, const char *topic, uint32_t p
     client_close(&client);
 }
 
-static void test_ordinary_nodes_serve_the_sealed_logs(void **state)
+TEST(test_ordinary_nodes_serve_the_sealed_logs)
 {
-    (void)state;
     for (unsigned count = 1; count <= LOCAL_NODES_CAPACITY; count++) {
         struct local_nodes c;
         struct model model;
@@ -592,21 +578,8 @@ static void test_ordinary_nodes_serve_the_sealed_logs(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_replication_factor_fits_the_host_and_can_grow_back),
-        cmocka_unit_test(test_restored_cluster_keeps_its_own_founding_id),
-        cmocka_unit_test(test_placement_spans_racks_and_changes_little_with_a_new_node),
-        cmocka_unit_test(test_nothing_refers_to_the_old_nodes),
-        cmocka_unit_test(test_ids_skip_those_of_both_clusters),
-        cmocka_unit_test(test_host_adds_only_users_that_the_archive_never_had),
-        cmocka_unit_test(test_roles_come_only_from_the_archive),
-        cmocka_unit_test(test_host_adds_no_scope_that_overlaps_an_archived_one),
-        cmocka_unit_test(test_hashes_permissions_and_policies_survive),
-        cmocka_unit_test(test_archive_of_a_higher_feature_level_is_rejected),
-        cmocka_unit_test(test_ordinary_nodes_serve_the_sealed_logs),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -9,11 +9,9 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, INTERVAL_MS = 500, ARCHIVED_MS = 6 * INTERVAL_MS, TIMEOUT_MS = 600000 };
 
@@ -65,6 +63,8 @@ static int tear_down(void **state)
     sim_bucket_destroy(store);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static int64_t await_restore_point(void)
 {
@@ -138,9 +138,8 @@ static void assert_ended(unsigned aborts)
     }
 }
 
-static void test_open_transaction_is_aborted_and_its_producer_fenced(void **state)
+TEST(test_open_transaction_is_aborted_and_its_producer_fenced)
 {
-    (void)state;
     begin_transaction();
     int64_t at_ms = await_restore_point(), old_id = producer.req.producer_id;
     assert_int_equal(test_producer_send(&producer, "t", 0), 0);
@@ -155,9 +154,8 @@ static void test_open_transaction_is_aborted_and_its_producer_fenced(void **stat
     assert_ended(1);
 }
 
-static void test_producer_cannot_continue_transaction_that_began_after_the_restore_point(void **state)
+TEST(test_producer_cannot_continue_transaction_that_began_after_the_restore_point)
 {
-    (void)state;
     begin_transaction();
     assert_int_equal(test_producer_end(&producer, true), 0);
     int64_t at_ms = await_restore_point();
@@ -198,9 +196,8 @@ static bool leaves_commit_unfinished(uint64_t lead_us)
     return false;
 }
 
-static void test_decided_transaction_commits_everywhere(void **state)
+TEST(test_decided_transaction_commits_everywhere)
 {
-    (void)state;
     begin_transaction();
     for (uint64_t lead_us = 0; !leaves_commit_unfinished(lead_us); lead_us += 100)
         write_both_partitions();
@@ -234,10 +231,9 @@ static int16_t produce_idempotently(int64_t producer_id, int16_t epoch, int32_t 
     return error;
 }
 
-static void test_idempotent_producer_learns_of_lost_batch_and_continues(void **state)
+TEST(test_idempotent_producer_learns_of_lost_batch_and_continues)
 {
     struct kafka_client c;
-    (void)state;
     kafka_client_open(&c, cluster->env, node_kafka_port(cluster->nodes[0]));
     const struct kafka_init_producer_id_response *r =
         kafka_client_call_text(&c, KAFKA_API_INIT_PRODUCER_ID, 1, "transactional_id=null");
@@ -294,9 +290,8 @@ static int64_t end_of_epoch(int32_t epoch)
     return end;
 }
 
-static void test_kafka_epoch_ends_before_a_later_skip_and_after_its_own(void **state)
+TEST(test_kafka_epoch_ends_before_a_later_skip_and_after_its_own)
 {
-    (void)state;
     int32_t epoch = lose_one_record();
     int64_t first_new = partition_outcome(cluster, "t", 0).high_watermark;
     const int32_t restored = leader_epoch();
@@ -315,10 +310,9 @@ static void test_kafka_epoch_ends_before_a_later_skip_and_after_its_own(void **s
     assert_int_equal(end_of_epoch(restored), first_new);
 }
 
-static void test_kafka_fetch_waits_before_a_trailing_skip(void **state)
+TEST(test_kafka_fetch_waits_before_a_trailing_skip)
 {
     struct kafka_client c;
-    (void)state;
     lose_one_record();
     unsigned leader = await_partition_leader(cluster, "t", 0);
     kafka_client_open(&c, local_nodes_env(cluster, leader), node_kafka_port(cluster->nodes[leader]));
@@ -335,10 +329,9 @@ static void test_kafka_fetch_waits_before_a_trailing_skip(void **state)
     kafka_client_close(&c);
 }
 
-static void test_event_id_from_before_restore_stays_valid(void **state)
+TEST(test_event_id_from_before_restore_stays_valid)
 {
     json_t *result, *later;
-    (void)state;
     assert_int_equal(client_run(&client, &result, "followTopic", "{'topic': 't'}"), 0);
     lose_one_record();
     produce_plainly(2);
@@ -374,11 +367,10 @@ static int16_t commit(struct kafka_client *c, const char *member, int offset)
     return r->topics.items[0].partitions.items[0].error_code;
 }
 
-static void test_member_must_join_again_and_finds_restored_offset(void **state)
+TEST(test_member_must_join_again_and_finds_restored_offset)
 {
     struct kafka_client c;
     char member[200];
-    (void)state;
     /* The committed offsets need records, because OffsetFetch passes a skip. */
     for (unsigned i = 0; i < 8; i++)
         produce_plainly(2);
@@ -420,10 +412,9 @@ static int settle(const char *receipt)
     return client_run(&client, NULL, "settleMessage", "{'queue': 'q', 'receipt': '%s'}", receipt);
 }
 
-static void test_receipt_of_lost_message_does_not_settle_a_new_one(void **state)
+TEST(test_receipt_of_lost_message_does_not_settle_a_new_one)
 {
     char lost[65], current[65];
-    (void)state;
     assert_int_equal(client_run(&client, NULL, "putQueue", "{'queue': 'q'}"), 0);
     int64_t at_ms = await_restore_point();
     publish_and_receive(lost);
@@ -433,11 +424,10 @@ static void test_receipt_of_lost_message_does_not_settle_a_new_one(void **state)
     assert_int_equal(settle(current), 0);
 }
 
-static void test_leased_message_is_delivered_again(void **state)
+TEST(test_leased_message_is_delivered_again)
 {
     static struct test_receiver receiver;
     struct visitor visitor;
-    (void)state;
     visitor_init(&visitor, cluster, 0, NULL);
     uint64_t queue_id = visitor_declare(&visitor, "q", "ttl=1h");
     assert_int_equal(client_run(&client, NULL, "publishToQueue", "{'queue': 'q', 'value': 'text'}"), 0);
@@ -452,22 +442,4 @@ static void test_leased_message_is_delivered_again(void **state)
     test_consume(&receiver, &visitor, queue_id, 1);
     test_receiver_expect(&receiver, 1);
     test_receiver_close(&receiver);
-}
-
-int main(void)
-{
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_open_transaction_is_aborted_and_its_producer_fenced),
-        TEST(test_producer_cannot_continue_transaction_that_began_after_the_restore_point),
-        TEST(test_decided_transaction_commits_everywhere),
-        TEST(test_idempotent_producer_learns_of_lost_batch_and_continues),
-        TEST(test_kafka_epoch_ends_before_a_later_skip_and_after_its_own),
-        TEST(test_kafka_fetch_waits_before_a_trailing_skip),
-        TEST(test_event_id_from_before_restore_stays_valid),
-        TEST(test_member_must_join_again_and_finds_restored_offset),
-        TEST(test_receipt_of_lost_message_does_not_settle_a_new_one),
-        TEST(test_leased_message_is_delivered_again),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

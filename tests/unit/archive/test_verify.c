@@ -1,11 +1,8 @@
 /* Tests the check of a whole archive. Each test has nine restore points, of which 1, 4 and 7 are full cuts.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/archive/verify.h"
 #include "proto/error.h"
@@ -21,9 +18,8 @@ static struct archive_verify *verify;
 static bool is_done;
 
 /* Cut 4 replaces the objects before it, and cut 6 those of the cuts 4 and 5. */
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     model_open(&m, sim_create(seed), 2);
     for (unsigned cut = 1; cut <= CUTS; cut++) {
         for (unsigned id = 0; id < 2; id++) {
@@ -37,9 +33,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     archive_verify_destroy(verify);
     verify = NULL;
     sim_run_for(m.sim, NS_PER_S);
@@ -48,6 +43,8 @@ static int tear_down(void **state)
     model_free(&m);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void on_done(void *data)
 {
@@ -75,9 +72,8 @@ static void lose_cut(uint64_t number)
     assert_true(sim_bucket_lose(m.store, archive_cut_name(number, name)));
 }
 
-static void test_intact_archive_is_read_once(void **state)
+TEST(test_intact_archive_is_read_once)
 {
-    (void)state;
     const struct verify_report *r = run();
     assert_int_equal(r->error.code, 0);
     assert_int_equal(r->damage_count, 0);
@@ -89,9 +85,8 @@ static void test_intact_archive_is_read_once(void **state)
     assert_int_equal(sim_bucket_counts(m.store).gets, 2 * CUTS + 1);
 }
 
-static void test_bad_objects_spoil_only_the_restore_points_that_need_them(void **state)
+TEST(test_bad_objects_spoil_only_the_restore_points_that_need_them)
 {
-    (void)state;
     sim_bucket_corrupt(m.store, m.object_names[2], 200);
     sim_bucket_lose(m.store, m.object_names[8]);
     const struct verify_report *r = run();
@@ -106,9 +101,8 @@ static void test_bad_objects_spoil_only_the_restore_points_that_need_them(void *
     assert_int_equal(r->newest_whole_restore_point, 7);
 }
 
-static void test_missing_cut_spoils_its_chain(void **state)
+TEST(test_missing_cut_spoils_its_chain)
 {
-    (void)state;
     char name[BUCKET_NAME_SIZE];
     lose_cut(5);
     sim_bucket_lose(m.store, m.object_names[6]);
@@ -119,9 +113,8 @@ static void test_missing_cut_spoils_its_chain(void **state)
     assert_int_equal(r->newest_whole_restore_point, 4);
 }
 
-static void test_missing_base_of_the_newest_chain_is_damage(void **state)
+TEST(test_missing_base_of_the_newest_chain_is_damage)
 {
-    (void)state;
     char name[BUCKET_NAME_SIZE];
     for (uint64_t cut = 1; cut <= 7; cut++)
         lose_cut(cut);
@@ -131,9 +124,8 @@ static void test_missing_base_of_the_newest_chain_is_damage(void **state)
     assert_int_equal(r->newest_whole_restore_point, 0);
 }
 
-static void test_invalid_batch_in_an_intact_object_is_damage(void **state)
+TEST(test_invalid_batch_in_an_intact_object_is_damage)
 {
-    (void)state;
     model_append(&m, 1, 1);
     m.groups[1].entries[m.groups[1].last_index].batch.data[70] ^= 1;
     model_cut(&m, false);
@@ -142,9 +134,8 @@ static void test_invalid_batch_in_an_intact_object_is_damage(void **state)
     assert_string_equal(r->damage[0].name, m.object_names[CUTS + 1]);
 }
 
-static void test_restore_point_with_a_hole_before_its_log_is_damage(void **state)
+TEST(test_restore_point_with_a_hole_before_its_log_is_damage)
 {
-    (void)state;
     model_append(&m, 1, 5);
     m.groups[1].first_index = m.groups[1].last_index;
     model_cut(&m, false);
@@ -153,9 +144,8 @@ static void test_restore_point_with_a_hole_before_its_log_is_damage(void **state
     assert_int_equal(r->newest_whole_restore_point, CUTS);
 }
 
-static void test_long_list_of_damage_is_cut_short(void **state)
+TEST(test_long_list_of_damage_is_cut_short)
 {
-    (void)state;
     for (unsigned cut = CUTS + 1; cut <= CUTS + VERIFY_DAMAGE_MAX + 5; cut++) {
         model_append(&m, 0, 1);
         model_cut(&m, false);
@@ -171,7 +161,7 @@ static bool has_made_gets(void *gets)
     return is_done || sim_bucket_counts(m.store).gets >= *(uint64_t *)gets;
 }
 
-static void test_sweep_at_any_point_is_no_damage(void **state)
+TEST(test_sweep_at_any_point_is_no_damage)
 {
     for (uint64_t deletions = 1; deletions <= 11; deletions += 2) {
         for (uint64_t gets = 0; gets < 2 * CUTS; gets++) {
@@ -202,9 +192,8 @@ static void sweep_at_first_suspect(void *witness_cut, const Flotilla__Archive__D
     *(uint64_t *)witness_cut = damage->witness_cut;
 }
 
-static void test_paced_check_finds_a_loss_although_the_sweep_overtakes_it(void **state)
+TEST(test_paced_check_finds_a_loss_although_the_sweep_overtakes_it)
 {
-    (void)state;
     uint64_t witness_cut = 0;
     Flotilla__Archive__Position position = FLOTILLA__ARCHIVE__POSITION__INIT;
     assert_true(sim_bucket_lose(m.store, m.object_names[6]));
@@ -216,9 +205,8 @@ static void test_paced_check_finds_a_loss_although_the_sweep_overtakes_it(void *
     assert_int_equal(archive_verify_report(verify)->damage_count, 1);
 }
 
-static void test_outage_is_a_failure_and_no_damage(void **state)
+TEST(test_outage_is_a_failure_and_no_damage)
 {
-    (void)state;
     uint64_t gets = 4;
     const struct verify_report *r = start();
     sim_run_until(m.sim, NS_PER_S, has_made_gets, &gets);
@@ -228,9 +216,8 @@ static void test_outage_is_a_failure_and_no_damage(void **state)
     assert_int_equal(r->damage_count, 0);
 }
 
-static void test_canceled_check_makes_no_more_requests(void **state)
+TEST(test_canceled_check_makes_no_more_requests)
 {
-    (void)state;
     uint64_t gets = 5;
     start();
     sim_run_until(m.sim, NS_PER_S, has_made_gets, &gets);
@@ -241,23 +228,8 @@ static void test_canceled_check_makes_no_more_requests(void **state)
     assert_int_equal(sim_bucket_counts(m.store).gets, gets);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
     seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        TEST(test_intact_archive_is_read_once),
-        TEST(test_bad_objects_spoil_only_the_restore_points_that_need_them),
-        TEST(test_missing_cut_spoils_its_chain),
-        TEST(test_missing_base_of_the_newest_chain_is_damage),
-        TEST(test_invalid_batch_in_an_intact_object_is_damage),
-        TEST(test_restore_point_with_a_hole_before_its_log_is_damage),
-        TEST(test_long_list_of_damage_is_cut_short),
-        TEST(test_sweep_at_any_point_is_no_damage),
-        TEST(test_paced_check_finds_a_loss_although_the_sweep_overtakes_it),
-        TEST(test_outage_is_a_failure_and_no_damage),
-        TEST(test_canceled_check_makes_no_more_requests),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

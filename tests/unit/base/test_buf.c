@@ -1,19 +1,15 @@
 /* Tests reference-counted buffers and slices. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/buf.h"
 #include "proto/util/memory.h"
 #include <stdlib.h>
 #include <string.h>
 
-static void test_slice_keeps_buffer_alive_after_buffer_is_released(void **state)
+TEST(test_slice_keeps_buffer_alive_after_buffer_is_released)
 {
-    (void)state;
     struct buf *b = buf_create(16);
     memcpy(b->data, "0123456789abcdef", 16);
     struct slice all = slice_of(b, b->data, 16);
@@ -29,9 +25,8 @@ static void test_slice_keeps_buffer_alive_after_buffer_is_released(void **state)
     slice_unref(&part);
 }
 
-static void test_subslice_may_be_empty_or_cover_entire_slice(void **state)
+TEST(test_subslice_may_be_empty_or_cover_entire_slice)
 {
-    (void)state;
     struct slice s = slice_copy("abc", 3);
     struct slice full = slice_sub(s, 0, 3);
     struct slice none = slice_sub(s, 3, 0);
@@ -43,9 +38,8 @@ static void test_subslice_may_be_empty_or_cover_entire_slice(void **state)
     slice_unref(&s);
 }
 
-static void test_slice_of_static_bytes_needs_no_owner(void **state)
+TEST(test_slice_of_static_bytes_needs_no_owner)
 {
-    (void)state;
     unsigned char bytes[] = "static";
     struct slice s = {NULL, bytes, 6};
     struct slice again = slice_ref(s);
@@ -56,9 +50,8 @@ static void test_slice_of_static_bytes_needs_no_owner(void **state)
     buf_unref(NULL);
 }
 
-static void test_copied_slice_is_unaffected_by_changes_to_source(void **state)
+TEST(test_copied_slice_is_unaffected_by_changes_to_source)
 {
-    (void)state;
     char text[] = "before";
     struct slice s = slice_copy(text, 6);
     text[0] = 'X';
@@ -69,9 +62,8 @@ static void test_copied_slice_is_unaffected_by_changes_to_source(void **state)
     slice_unref(&empty);
 }
 
-static void test_allocating_zero_bytes_does_not_return_null(void **state)
+TEST(test_allocating_zero_bytes_does_not_return_null)
 {
-    (void)state;
     void *p = memory_alloc(0);
     assert_non_null(p);
     p = memory_realloc(p, 0);
@@ -94,24 +86,10 @@ static bool is_retained_by_reference(size_t capacity, size_t size)
     return is_reference;
 }
 
-static void test_retained_slice_is_copied_only_out_of_much_larger_buffer(void **state)
+TEST(test_retained_slice_is_copied_only_out_of_much_larger_buffer)
 {
-    (void)state;
     assert_true(is_retained_by_reference(1100, 1024));
     assert_false(is_retained_by_reference(128 << 10, 16 << 10));
     assert_true(is_retained_by_reference(1 << 20, 256 << 10));
     assert_false(is_retained_by_reference(16 << 20, 256 << 10));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_slice_keeps_buffer_alive_after_buffer_is_released),
-        cmocka_unit_test(test_subslice_may_be_empty_or_cover_entire_slice),
-        cmocka_unit_test(test_slice_of_static_bytes_needs_no_owner),
-        cmocka_unit_test(test_copied_slice_is_unaffected_by_changes_to_source),
-        cmocka_unit_test(test_retained_slice_is_copied_only_out_of_much_larger_buffer),
-        cmocka_unit_test(test_allocating_zero_bytes_does_not_return_null),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

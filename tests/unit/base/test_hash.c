@@ -1,10 +1,8 @@
 /* Tests that the hash tables resist keys chosen to collide. */
 #include "node/base/hash.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct item {
     int64_t id;
@@ -23,12 +21,11 @@ static int64_t next_colliding_id(int64_t id)
     return id;
 }
 
-static void test_hash_chains_stay_short_for_keys_chosen_to_collide(void **state)
+TEST(test_hash_chains_stay_short_for_keys_chosen_to_collide)
 {
     enum { ITEMS = 16384, LONGEST_CHAIN = 100 };
     static struct item items[ITEMS];
     struct item *table = NULL;
-    (void)state;
     for (unsigned i = 0; i < ITEMS; i++) {
         items[i].id = next_colliding_id(i > 0 ? items[i - 1].id : 0);
         HASH_ADD(hh, table, id, sizeof(items[i].id), &items[i]);
@@ -36,11 +33,4 @@ static void test_hash_chains_stay_short_for_keys_chosen_to_collide(void **state)
     for (unsigned i = 0; i < table->hh.tbl->num_buckets; i++)
         assert_in_range(table->hh.tbl->buckets[i].count, 0, LONGEST_CHAIN);
     HASH_CLEAR(hh, table);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hash_chains_stay_short_for_keys_chosen_to_collide)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

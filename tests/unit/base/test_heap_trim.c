@@ -1,18 +1,15 @@
 /* Tests that freed memory is returned to the system only after it has been unused for a while. */
 #include "node/base/heap_trim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MIB = 1024 * 1024, BLOCKS = 512, BLOCK_BYTES = 100 * 1024 };
 
-static void test_heap_is_trimmed_when_memory_stays_unused(void **state)
+TEST(test_heap_is_trimmed_when_memory_stays_unused)
 {
-    (void)state;
     struct heap_trim s = {.sample_count = 0};
     for (unsigned round = 0; round < 2; round++) {
         for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
@@ -23,9 +20,8 @@ static void test_heap_is_trimmed_when_memory_stays_unused(void **state)
 }
 
 /* Fragmented memory cannot be released, so repeated trims would only waste time. */
-static void test_heap_trim_is_not_repeated_for_unreleasable_memory(void **state)
+TEST(test_heap_trim_is_not_repeated_for_unreleasable_memory)
 {
-    (void)state;
     struct heap_trim s = {.sample_count = 0};
     for (unsigned i = 1; i < HEAP_TRIM_SAMPLES; i++)
         assert_false(heap_trim_sample(&s, 60 * MIB));
@@ -44,17 +40,15 @@ static void test_heap_trim_is_not_repeated_for_unreleasable_memory(void **state)
     assert_true(heap_trim_sample(&s, 30 * MIB));
 }
 
-static void test_heap_is_not_trimmed_while_memory_is_reused(void **state)
+TEST(test_heap_is_not_trimmed_while_memory_is_reused)
 {
-    (void)state;
     struct heap_trim s = {.sample_count = 0};
     for (unsigned i = 0; i < 10 * HEAP_TRIM_SAMPLES; i++)
         assert_false(heap_trim_sample(&s, i % HEAP_TRIM_SAMPLES == 1 ? 1 * MIB : 40 * MIB));
 }
 
-static void test_heap_trim_returns_freed_memory_to_system(void **state)
+TEST(test_heap_trim_returns_freed_memory_to_system)
 {
-    (void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
     skip(); /* Sanitizers replace malloc. */
 #endif
@@ -74,25 +68,12 @@ static void test_heap_trim_returns_freed_memory_to_system(void **state)
     free(blocks[BLOCKS - 1]);
 }
 
-static void test_heap_trim_after_costly_sample_pauses_longer(void **state)
+TEST(test_heap_trim_after_costly_sample_pauses_longer)
 {
     const uint64_t ms = 1000000, interval_ns = 1000 * ms;
-    (void)state;
     assert_int_equal(heap_trim_pause_ns(interval_ns, 0), interval_ns);
     assert_int_equal(heap_trim_pause_ns(interval_ns, 1 * ms), interval_ns);
     assert_int_equal(heap_trim_pause_ns(interval_ns, 50 * ms), 25 * interval_ns);
     /* The process was frozen during a sample. */
     assert_int_equal(heap_trim_pause_ns(interval_ns, 3600000 * ms), 60 * interval_ns);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_heap_is_trimmed_when_memory_stays_unused),
-        cmocka_unit_test(test_heap_trim_is_not_repeated_for_unreleasable_memory),
-        cmocka_unit_test(test_heap_is_not_trimmed_while_memory_is_reused),
-        cmocka_unit_test(test_heap_trim_returns_freed_memory_to_system),
-        cmocka_unit_test(test_heap_trim_after_costly_sample_pauses_longer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the accuracy of the latency histogram. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/metrics.h"
 #include "node/base/prng.h"
@@ -19,16 +16,14 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void test_quantile_of_empty_histogram_is_zero(void **state)
+TEST(test_quantile_of_empty_histogram_is_zero)
 {
-    (void)state;
     struct histogram h = {0};
     assert_int_equal(histogram_quantile(&h, 0.5), 0);
 }
 
-static void test_histogram_bucket_upper_bound_is_at_least_the_value(void **state)
+TEST(test_histogram_bucket_upper_bound_is_at_least_the_value)
 {
-    (void)state;
     for (unsigned bits = 0; bits < 64; bits++) {
         for (uint64_t around = 0; around < 3; around++) {
             struct histogram h = {0};
@@ -45,9 +40,8 @@ static void test_histogram_bucket_upper_bound_is_at_least_the_value(void **state
     }
 }
 
-static void test_histogram_quantile_error_is_at_most_one_eighth(void **state)
+TEST(test_histogram_quantile_error_is_at_most_one_eighth)
 {
-    (void)state;
     static uint64_t samples[SAMPLES];
     struct histogram h = {0};
     struct prng p;
@@ -66,14 +60,4 @@ static void test_histogram_quantile_error_is_at_most_one_eighth(void **state)
         assert_true(estimate <= exact + exact / 8 + 1);
     }
     assert_int_equal(histogram_quantile(&h, 1), h.max_ns);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_quantile_of_empty_histogram_is_zero),
-        cmocka_unit_test(test_histogram_bucket_upper_bound_is_at_least_the_value),
-        cmocka_unit_test(test_histogram_quantile_error_is_at_most_one_eighth),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

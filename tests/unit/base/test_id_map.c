@@ -1,13 +1,11 @@
 /* Tests of the hash table for ids. */
 #include "node/base/id_map.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { IDS = 3000, STEPS = 200000 };
 
@@ -16,9 +14,8 @@ static void *value_of(uint64_t id)
     return (void *)(uintptr_t)(id * 16 + 16); /* The map never dereferences the pointer. */
 }
 
-static void test_map_finds_value_only_between_add_and_remove(void **state)
+TEST(test_map_finds_value_only_between_add_and_remove)
 {
-    (void)state;
     struct id_map t = {.slots = NULL};
     assert_null(id_map_find(&t, 1));
     id_map_add(&t, 1, value_of(1));
@@ -29,12 +26,11 @@ static void test_map_finds_value_only_between_add_and_remove(void **state)
 }
 
 /* Compares the map with an array of the ids that it should contain. */
-static void test_map_matches_reference_after_random_changes(void **state)
+TEST(test_map_matches_reference_after_random_changes)
 {
     static bool present[IDS];
     struct id_map t = {.slots = NULL};
     size_t count = 0;
-    (void)state;
     srand((unsigned)unit_seed());
     for (unsigned i = 0; i < STEPS; i++) {
         uint64_t id = (uint64_t)rand() % IDS;
@@ -51,13 +47,4 @@ static void test_map_matches_reference_after_random_changes(void **state)
     for (uint64_t id = 0; id < IDS; id++)
         assert_ptr_equal(id_map_find(&t, id << 20), present[id] ? value_of(id) : NULL);
     id_map_close(&t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_map_finds_value_only_between_add_and_remove),
-        cmocka_unit_test(test_map_matches_reference_after_random_changes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

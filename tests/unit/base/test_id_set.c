@@ -1,13 +1,10 @@
 /* Tests the sorted set of ids. */
 #include "node/base/id_set.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_ids_added_in_any_order_are_sorted_and_distinct(void **state)
+TEST(test_ids_added_in_any_order_are_sorted_and_distinct)
 {
-    (void)state;
     static const uint32_t added[] = {7, UINT32_MAX, 2, 7, 5, 2}, sorted[] = {2, 5, 7, UINT32_MAX};
     struct id_set set = {0};
     assert_false(id_set_has(&set, 7));
@@ -19,10 +16,4 @@ static void test_ids_added_in_any_order_are_sorted_and_distinct(void **state)
         assert_int_equal(id_set_has(&set, id), id == 2 || id == 5 || id == 7);
     id_set_close(&set);
     assert_false(id_set_has(&set, 7));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_ids_added_in_any_order_are_sorted_and_distinct)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the intrusive list. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/list.h"
 
@@ -24,9 +21,8 @@ static void assert_order(const struct list *head, const int *values, int n)
     assert_int_equal(i, n);
 }
 
-static void test_list_keeps_order_when_pushed_at_both_ends(void **state)
+TEST(test_list_keeps_order_when_pushed_at_both_ends)
 {
-    (void)state;
     struct list head;
     struct item items[3] = {{.value = 1}, {.value = 2}, {.value = 3}};
     list_init(&head);
@@ -39,9 +35,8 @@ static void test_list_keeps_order_when_pushed_at_both_ends(void **state)
     assert_ptr_equal(list_last(&head), &items[2].node);
 }
 
-static void test_removing_queue_node_twice_is_harmless(void **state)
+TEST(test_removing_queue_node_twice_is_harmless)
 {
-    (void)state;
     struct list head;
     struct item items[3] = {{.value = 1}, {.value = 2}, {.value = 3}};
     list_init(&head);
@@ -52,9 +47,8 @@ static void test_removing_queue_node_twice_is_harmless(void **state)
     assert_order(&head, (int[]){1, 3}, 2);
 }
 
-static void test_list_move_transfers_all_nodes(void **state)
+TEST(test_list_move_transfers_all_nodes)
 {
-    (void)state;
     struct list from;
     struct list to;
     struct item items[2] = {{.value = 1}, {.value = 2}};
@@ -67,14 +61,4 @@ static void test_list_move_transfers_all_nodes(void **state)
     list_move(&from, &to);
     assert_true(list_empty(&from));
     assert_order(&to, (int[]){1, 2}, 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_list_keeps_order_when_pushed_at_both_ends),
-        cmocka_unit_test(test_removing_queue_node_twice_is_harmless),
-        cmocka_unit_test(test_list_move_transfers_all_nodes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

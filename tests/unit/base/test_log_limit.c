@@ -1,17 +1,13 @@
 /* Tests the per-host rate limit for log lines. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/log_limit.h"
 
-static void test_log_limit_allows_one_line_per_host_and_interval(void **state)
+TEST(test_log_limit_allows_one_line_per_host_and_interval)
 {
-    (void)state;
     struct log_limit l = {0};
     assert_int_equal(log_limit_pass(&l, 5, "rejected", "10.0.0.1:1000"), 0);
     for (unsigned i = 0; i < 500; i++)
@@ -23,9 +19,8 @@ static void test_log_limit_allows_one_line_per_host_and_interval(void **state)
 }
 
 /* The number of lines is limited regardless of the number of hosts. */
-static void test_log_limit_caps_total_lines_from_many_hosts(void **state)
+TEST(test_log_limit_caps_total_lines_from_many_hosts)
 {
-    (void)state;
     struct log_limit l = {0};
     unsigned lines = 0;
     for (unsigned i = 0; i < 10000; i++) {
@@ -35,13 +30,4 @@ static void test_log_limit_caps_total_lines_from_many_hosts(void **state)
     }
     assert_int_equal(lines, LOG_LIMIT_HOSTS + 1);
     assert_int_equal(log_limit_pass(&l, 1 + LOG_LIMIT_INTERVAL_MS, "rejected", "[fe80::270f]:9"), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_log_limit_allows_one_line_per_host_and_interval),
-        cmocka_unit_test(test_log_limit_caps_total_lines_from_many_hosts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the log line format and the ring buffer of recent lines. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/assert.h"
 #include "node/base/logger.h"
@@ -34,9 +31,8 @@ static char *contents(int fd)
     return text;
 }
 
-static void test_logger_line_has_documented_format(void **state)
+TEST(test_logger_line_has_documented_format)
 {
-    (void)state;
     int fd = memfd_create("log", 0);
     struct logger *l = logger_create(fd, 2, LOG_INFO, fixed_wall_ms, NULL);
     LOG(l, LOG_INFO, "became leader", "group=%s term=%d", "orders/3", 7);
@@ -52,9 +48,8 @@ static void test_logger_line_has_documented_format(void **state)
     close(fd);
 }
 
-static void test_logger_writes_one_line_when_values_contain_newlines(void **state)
+TEST(test_logger_writes_one_line_when_values_contain_newlines)
 {
-    (void)state;
     int fd = memfd_create("log", 0);
     struct logger *l = logger_create(fd, 2, LOG_INFO, fixed_wall_ms, NULL);
     char huge[5000];
@@ -69,9 +64,8 @@ static void test_logger_writes_one_line_when_values_contain_newlines(void **stat
     close(fd);
 }
 
-static void test_logger_with_stuck_reader_drops_lines_and_reports_their_number(void **state)
+TEST(test_logger_with_stuck_reader_drops_lines_and_reports_their_number)
 {
-    (void)state;
     int fds[2];
     char text[4096] = "";
     assert_int_equal(pipe(fds), 0);
@@ -97,9 +91,8 @@ static void test_logger_with_stuck_reader_drops_lines_and_reports_their_number(v
     close(fds[1]);
 }
 
-static void test_logger_quote_escapes_and_truncates(void **state)
+TEST(test_logger_quote_escapes_and_truncates)
 {
-    (void)state;
     char out[32];
     assert_string_equal(logger_quote(out, sizeof(out), "a\"b\\c\n\t\x01"), "\"a\\\"b\\\\c\\n\\t\\x01\"");
     assert_string_equal(logger_quote(out, sizeof(out), "h\xc3\xa9"), "\"h\xc3\xa9\"");
@@ -109,9 +102,8 @@ static void test_logger_quote_escapes_and_truncates(void **state)
     assert_string_equal(logger_quote(out, 3, "abc"), "\"\"");
 }
 
-static void test_logger_ring_keeps_newest_complete_lines_after_wrapping(void **state)
+TEST(test_logger_ring_keeps_newest_complete_lines_after_wrapping)
 {
-    (void)state;
     enum { LINES = 5000 };
     int fd = memfd_create("dump", 0);
     struct logger *l = logger_create(-1, 2, LOG_ERROR, fixed_wall_ms, NULL);
@@ -141,9 +133,8 @@ static void test_logger_ring_keeps_newest_complete_lines_after_wrapping(void **s
     close(fd);
 }
 
-static void test_logger_copy_omits_only_details(void **state)
+TEST(test_logger_copy_omits_only_details)
 {
-    (void)state;
     struct logger *l = logger_create(-1, 2, LOG_ERROR, fixed_wall_ms, NULL);
     LOG(l, LOG_INFO, "truncated", "detail=\"secret%4000s\"", "");
     LOG(l, LOG_INFO, "m", "user=\"x detail=\" detail=\"a\\\"secret\\\\\" n=1");
@@ -154,9 +145,8 @@ static void test_logger_copy_omits_only_details(void **state)
     logger_destroy(l);
 }
 
-static void test_failed_assertion_dumps_recent_log_lines(void **state)
+TEST(test_failed_assertion_dumps_recent_log_lines)
 {
-    (void)state;
     int fd = memfd_create("stderr", 0);
     pid_t child = fork();
     if (child == 0) {
@@ -178,25 +168,9 @@ static void test_failed_assertion_dumps_recent_log_lines(void **state)
     close(fd);
 }
 
-static void test_log_level_parse_accepts_only_known_names(void **state)
+TEST(test_log_level_parse_accepts_only_known_names)
 {
-    (void)state;
     assert_int_equal(log_level_parse("trace"), LOG_TRACE);
     assert_int_equal(log_level_parse("error"), LOG_ERROR);
     assert_int_equal(log_level_parse("loud"), -1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_logger_line_has_documented_format),
-        cmocka_unit_test(test_logger_writes_one_line_when_values_contain_newlines),
-        cmocka_unit_test(test_logger_with_stuck_reader_drops_lines_and_reports_their_number),
-        cmocka_unit_test(test_logger_quote_escapes_and_truncates),
-        cmocka_unit_test(test_logger_ring_keeps_newest_complete_lines_after_wrapping),
-        cmocka_unit_test(test_logger_copy_omits_only_details),
-        cmocka_unit_test(test_failed_assertion_dumps_recent_log_lines),
-        cmocka_unit_test(test_log_level_parse_accepts_only_known_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

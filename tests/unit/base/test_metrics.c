@@ -1,10 +1,7 @@
 /* Tests the Prometheus output of the metrics registry. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/metrics.h"
 #include <math.h>
@@ -27,9 +24,8 @@ static const char *print(const struct metrics *m, struct bytes *out)
     return (const char *)out->data;
 }
 
-static void test_metrics_with_same_name_are_printed_together(void **state)
+TEST(test_metrics_with_same_name_are_printed_together)
 {
-    (void)state;
     struct metrics m;
     struct metric a;
     struct metric b;
@@ -57,9 +53,8 @@ static void test_metrics_with_same_name_are_printed_together(void **state)
     bytes_close(&out);
 }
 
-static void test_metrics_borrowed_labels_outlive_removal_of_one_metric(void **state)
+TEST(test_metrics_borrowed_labels_outlive_removal_of_one_metric)
 {
-    (void)state;
     struct metrics m;
     struct metric a;
     struct metric b;
@@ -79,9 +74,8 @@ static void test_metrics_borrowed_labels_outlive_removal_of_one_metric(void **st
     bytes_close(&out);
 }
 
-static void test_metrics_help_text_is_escaped(void **state)
+TEST(test_metrics_help_text_is_escaped)
 {
-    (void)state;
     struct metrics m;
     struct metric metric;
     uint64_t value = 7;
@@ -95,9 +89,8 @@ static void test_metrics_help_text_is_escaped(void **state)
     bytes_close(&out);
 }
 
-static void test_metrics_histogram_buckets_are_cumulative(void **state)
+TEST(test_metrics_histogram_buckets_are_cumulative)
 {
-    (void)state;
     struct metrics m;
     struct metric metric;
     struct histogram h = {0};
@@ -130,9 +123,8 @@ static unsigned count_lines(const struct bytes *text, const char *beginning)
 }
 
 /* Thousands of metrics are printed in several steps, while some are removed and added between the steps. */
-static void test_metrics_can_be_added_and_removed_during_printing(void **state)
+TEST(test_metrics_can_be_added_and_removed_during_printing)
 {
-    (void)state;
     enum { MANY = 3000 };
     static struct metric a[MANY], b[MANY], late;
     struct metrics m;
@@ -176,16 +168,4 @@ static void test_metrics_can_be_added_and_removed_during_printing(void **state)
     metrics_close(&m);
     bytes_close(&out);
     bytes_close(&other);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_metrics_with_same_name_are_printed_together),
-        cmocka_unit_test(test_metrics_borrowed_labels_outlive_removal_of_one_metric),
-        cmocka_unit_test(test_metrics_help_text_is_escaped),
-        cmocka_unit_test(test_metrics_histogram_buckets_are_cumulative),
-        cmocka_unit_test(test_metrics_can_be_added_and_removed_during_printing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,12 @@
 /* Tests the pseudorandom number generator. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/prng.h"
 
-static void test_prng_repeats_sequence_for_same_seed(void **state)
+TEST(test_prng_repeats_sequence_for_same_seed)
 {
-    (void)state;
     struct prng a;
     struct prng b;
     struct prng c;
@@ -27,18 +23,16 @@ static void test_prng_repeats_sequence_for_same_seed(void **state)
 }
 
 /* Compares with the published xoshiro256** output for the state 1, 2, 3, 4. */
-static void test_prng_output_matches_reference_values(void **state)
+TEST(test_prng_output_matches_reference_values)
 {
-    (void)state;
     const uint64_t expected[] = {11520, 0, 1509978240, 1215971899390074240u};
     struct prng p = {.state = {1, 2, 3, 4}};
     for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++)
         assert_true(prng_next(&p) == expected[i]);
 }
 
-static void test_bounded_random_numbers_are_uniform(void **state)
+TEST(test_bounded_random_numbers_are_uniform)
 {
-    (void)state;
     enum { BOUND = 6, DRAWS = 60000 };
     unsigned counts[BOUND] = {0};
     struct prng p;
@@ -60,14 +54,4 @@ static void test_bounded_random_numbers_are_uniform(void **state)
     /* For a bound just above 2^63, the generator discards nearly every second raw value. */
     for (int i = 0; i < 100; i++)
         assert_true(prng_below(&p, (UINT64_C(1) << 63) + 1) <= UINT64_C(1) << 63);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_prng_repeats_sequence_for_same_seed),
-        cmocka_unit_test(test_prng_output_matches_reference_values),
-        cmocka_unit_test(test_bounded_random_numbers_are_uniform),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,10 @@
 /* Tests the decision to repeat a request, for every row of the table of errors. */
 #include "node/base/retry.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* clang-format off */
 static const char passing[] =
@@ -34,12 +31,11 @@ static bool has_error(const char *list, int code)
     return strstr(list, word) != NULL;
 }
 
-static void test_retry_helps_only_against_an_error_that_passes_by_itself(void **state)
+TEST(test_retry_helps_only_against_an_error_that_passes_by_itself)
 {
 #define X(name, number, cls, text) number,
     static const int codes[] = {0, ERROR_TABLE(X)};
 #undef X
-    (void)state;
     for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
         const int code = codes[i];
         if (error_class_of(code) == ERROR_RETRIABLE && has_error(passing, code) == has_error(lasting, code))
@@ -47,12 +43,4 @@ static void test_retry_helps_only_against_an_error_that_passes_by_itself(void **
         if (retry_can_help(code) != has_error(passing, code))
             fail_msg("retry_can_help misjudges %s", error_name(code));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_retry_helps_only_against_an_error_that_passes_by_itself),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,14 @@
 #include "node/base/assert.h"
 #include "node/base/state_machine.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { OPENING, OPEN, CLOSED };
 
@@ -53,27 +51,24 @@ static bool aborts(int readers, unsigned first, unsigned second)
     return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
 }
 
-static void test_only_the_transitions_of_the_table_are_allowed(void **state)
+TEST(test_only_the_transitions_of_the_table_are_allowed)
 {
-    (void)state;
     assert_false(aborts(0, OPEN, CLOSED));
     assert_true(aborts(0, CLOSED, OPEN));
     assert_true(aborts(0, OPEN, OPEN));
     assert_true(aborts(0, OPEN, CLOSED + 1));
 }
 
-static void test_broken_invariant_aborts(void **state)
+TEST(test_broken_invariant_aborts)
 {
-    (void)state;
     assert_true(aborts(1, OPEN, CLOSED));
 }
 
-static void test_dump_shows_the_last_transitions_once(void **state)
+TEST(test_dump_shows_the_last_transitions_once)
 {
     char text[8192] = "", last[80];
     int ends[2];
     struct file f = {0};
-    (void)state;
     for (int i = 0; i < 100; i++) {
         sm_init(&f.sm, &file_type);
         sm_move(&f.sm, i < 99 ? CLOSED : OPEN);
@@ -90,14 +85,4 @@ static void test_dump_shows_the_last_transitions_once(void **state)
     assert_string_equal(text + size - last_size, last);
     assert_ptr_equal(strstr(text, last), text + size - last_size);
     assert_non_null(strstr(text, "file: opening -> closed\n"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_the_transitions_of_the_table_are_allowed),
-        cmocka_unit_test(test_broken_invariant_aborts),
-        cmocka_unit_test(test_dump_shows_the_last_transitions_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,9 +53,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     bucket_close(bucket);
     sim_run_for(sim, 100 * NS_PER_S);
     sim_destroy(sim);
@@ -133,9 +132,21 @@ static int probe(void)
     return await(&r);
 }
 
-static void test_objects_of_any_size_are_read_whole_and_in_ranges(void **state)
+#define TEST_ON_BOTH(name)                                                                                   \
+    TEST_CASE(#name " on S3", name, set_up, tear_down, NULL);                                                \
+    TEST_CASE(#name " on a directory", name, set_up, tear_down, "file:///archive/");                         \
+    TEST_FUNCTION(name)
+
+#define TEST_ON_S3(name)                                                                                     \
+    TEST_CASE(#name " on S3", name, set_up, tear_down, NULL);                                                \
+    TEST_FUNCTION(name)
+
+#define TEST_ON_DIRECTORY(name)                                                                              \
+    TEST_CASE(#name " on a directory", name, set_up, tear_down, "file:///archive/");                         \
+    TEST_FUNCTION(name)
+
+TEST_ON_BOTH(test_objects_of_any_size_are_read_whole_and_in_ranges)
 {
-    (void)state;
     static const unsigned sizes[] = {0, 1, FRAME - 1, FRAME, FRAME + 1, 2 * FRAME, 17 * FRAME + 3};
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         unsigned size = sizes[i];
@@ -156,9 +167,8 @@ static void test_objects_of_any_size_are_read_whole_and_in_ranges(void **state)
     assert_int_equal(get("data/1", 0, BUCKET_OBJECT_MAX_BYTES + 1, 0), ERR_CORRUPT);
 }
 
-static void test_deletion_fails_without_the_consent_of_a_guard(void **state)
+TEST_ON_BOTH(test_deletion_fails_without_the_consent_of_a_guard)
 {
-    (void)state;
     assert_int_equal(put("cuts/1", 1), 0);
     protection = "it is claimed";
     for (unsigned i = 0; i < 2; i++) {
@@ -171,9 +181,8 @@ static void test_deletion_fails_without_the_consent_of_a_guard(void **state)
     assert_int_equal(r.count, 1);
 }
 
-static void test_listing_continues_after_a_name_and_omits_deleted_objects(void **state)
+TEST_ON_BOTH(test_listing_continues_after_a_name_and_omits_deleted_objects)
 {
-    (void)state;
     char name[BUCKET_NAME_SIZE];
     assert_int_equal(list("cuts/", ""), 0);
     assert_int_equal(r.count, 0);
@@ -199,9 +208,8 @@ static void test_listing_continues_after_a_name_and_omits_deleted_objects(void *
     assert_string_equal(name, "cuts/119");
 }
 
-static void test_exactly_one_writer_creates_an_object_despite_faults(void **state)
+TEST_ON_BOTH(test_exactly_one_writer_creates_an_object_despite_faults)
 {
-    (void)state;
     sim_bucket_set_faults(server, (struct sim_bucket_faults){.latency_max_ns = 50 * NS_PER_MS,
                                                              .errors = 50000,
                                                              .lost_responses = 100000,
@@ -224,9 +232,8 @@ static void test_exactly_one_writer_creates_an_object_despite_faults(void **stat
     }
 }
 
-static void test_probe_passes_once_and_leaves_nothing(void **state)
+TEST_ON_BOTH(test_probe_passes_once_and_leaves_nothing)
 {
-    (void)state;
     assert_int_equal(probe(), 0);
     assert_int_equal(list("probe/", ""), 0);
     assert_int_equal(r.count, 0);
@@ -234,9 +241,8 @@ static void test_probe_passes_once_and_leaves_nothing(void **state)
     assert_int_equal(probe(), 0);
 }
 
-static void test_requests_can_be_canceled_at_any_time(void **state)
+TEST_ON_BOTH(test_requests_can_be_canceled_at_any_time)
 {
-    (void)state;
     assert_int_equal(put("data/large", 2 * FRAME), 0);
     sim_bucket_set_faults(server, (struct sim_bucket_faults){.errors = 200000});
     for (uint64_t delay_ns = 1000; delay_ns < 20 * NS_PER_MS; delay_ns += delay_ns / 2) {
@@ -262,17 +268,15 @@ static void test_requests_can_be_canceled_at_any_time(void **state)
 
 /* ---- S3 ---- */
 
-static void test_probe_rejects_a_server_that_ignores_conditions(void **state)
+TEST_ON_S3(test_probe_rejects_a_server_that_ignores_conditions)
 {
-    (void)state;
     sim_bucket_set_faults(server, (struct sim_bucket_faults){.ignores_conditions = true});
     assert_int_equal(probe(), ERR_UNSUPPORTED);
     assert_non_null(strstr(r.req.error.message, "If-None-Match"));
 }
 
-static void test_outage_ends_a_request_after_the_patience(void **state)
+TEST_ON_S3(test_outage_ends_a_request_after_the_patience)
 {
-    (void)state;
     static const struct sim_bucket_faults outages[] = {{.is_down = true}, {.errors = 1000000}};
     for (size_t i = 0; i < 2; i++) {
         uint64_t start_ns = sim_now_ns(sim), puts = sim_bucket_counts(server).puts;
@@ -284,9 +288,8 @@ static void test_outage_ends_a_request_after_the_patience(void **state)
     }
 }
 
-static void test_corruption_affects_only_its_frame(void **state)
+TEST_ON_S3(test_corruption_affects_only_its_frame)
 {
-    (void)state;
     assert_int_equal(put("data/a", 3 * FRAME), 0);
     assert_true(sim_bucket_corrupt(server, "data/a", ENVELOPE_FRAME_BYTES + 100));
     assert_int_equal(get("data/a", 0, BUCKET_WHOLE, 0), ERR_CORRUPT);
@@ -297,9 +300,8 @@ static void test_corruption_affects_only_its_frame(void **state)
 
 /* ---- a directory ---- */
 
-static void test_written_object_survives_a_power_failure(void **state)
+TEST_ON_DIRECTORY(test_written_object_survives_a_power_failure)
 {
-    (void)state;
     for (unsigned round = 0; round < 10; round++) {
         char name[BUCKET_NAME_SIZE];
         snprintf(name, sizeof name, "folder%u/a", round);
@@ -313,18 +315,16 @@ static void test_written_object_survives_a_power_failure(void **state)
     }
 }
 
-static void test_large_object_is_synced_in_chunks(void **state)
+TEST_ON_DIRECTORY(test_large_object_is_synced_in_chunks)
 {
-    (void)state;
     assert_int_equal(put("data/first", 1), 0);
     uint64_t syncs = sim_disk_sync_count(host);
     assert_int_equal(put("data/large", 2 << 20), 0);
     assert_int_equal(sim_disk_sync_count(host) - syncs, 5 + 1 /* The folder. */);
 }
 
-static void test_object_without_its_last_frame_is_corrupt(void **state)
+TEST_ON_DIRECTORY(test_object_without_its_last_frame_is_corrupt)
 {
-    (void)state;
     struct env_file *file;
     assert_int_equal(put("data/a", 2 * FRAME), 0);
     assert_int_equal(env_file_open(sim_host_env(host), "/archive/data/a", ENV_WRITE, &file), 0);
@@ -333,9 +333,8 @@ static void test_object_without_its_last_frame_is_corrupt(void **state)
     assert_int_equal(get("data/a", 0, BUCKET_WHOLE, 0), ERR_CORRUPT);
 }
 
-static void test_missing_mount_is_no_empty_archive(void **state)
+TEST_ON_DIRECTORY(test_missing_mount_is_no_empty_archive)
 {
-    (void)state;
     bucket_close(bucket);
     strcpy(config.url, "file:///mount/archive");
     open_bucket();
@@ -353,9 +352,8 @@ static void hang(struct env *env, struct env_work *job)
     hung_jobs[hung_count++] = job;
 }
 
-static void test_hung_directory_occupies_a_limited_number_of_its_own_workers(void **state)
+TEST_ON_DIRECTORY(test_hung_directory_occupies_a_limited_number_of_its_own_workers)
 {
-    (void)state;
     struct env *env = sim_host_env(host);
     const struct env_ops *healthy = env->ops;
     struct env_ops hanging = *healthy;
@@ -371,35 +369,8 @@ static void test_hung_directory_occupies_a_limited_number_of_its_own_workers(voi
     assert_int_equal(put("data/b", 1), 0);
 }
 
-#define ON_S3(test)                                                                                          \
-    {                                                                                                        \
-#test " on S3", test, set_up, tear_down, NULL                                                        \
-    }
-#define ON_DIRECTORY(test)                                                                                   \
-    {                                                                                                        \
-#test " on a directory", test, set_up, tear_down, directory                                          \
-    }
-#define ON_BOTH(test) ON_S3(test), ON_DIRECTORY(test)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    static char directory[] = "file:///archive/";
     seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        ON_BOTH(test_objects_of_any_size_are_read_whole_and_in_ranges),
-        ON_BOTH(test_deletion_fails_without_the_consent_of_a_guard),
-        ON_BOTH(test_listing_continues_after_a_name_and_omits_deleted_objects),
-        ON_BOTH(test_exactly_one_writer_creates_an_object_despite_faults),
-        ON_BOTH(test_probe_passes_once_and_leaves_nothing),
-        ON_BOTH(test_requests_can_be_canceled_at_any_time),
-        ON_S3(test_probe_rejects_a_server_that_ignores_conditions),
-        ON_S3(test_outage_ends_a_request_after_the_patience),
-        ON_S3(test_corruption_affects_only_its_frame),
-        ON_DIRECTORY(test_written_object_survives_a_power_failure),
-        ON_DIRECTORY(test_large_object_is_synced_in_chunks),
-        ON_DIRECTORY(test_object_without_its_last_frame_is_corrupt),
-        ON_DIRECTORY(test_missing_mount_is_no_empty_archive),
-        ON_DIRECTORY(test_hung_directory_occupies_a_limited_number_of_its_own_workers),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

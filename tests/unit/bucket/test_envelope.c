@@ -29,9 +29,8 @@ static int open_as(const struct envelope_keys *k, const char *name, uint64_t fir
 }
 
 /* The expected bytes follow from docs/reference/archive.md, and existing archives depend on them. */
-static void test_envelope_has_the_documented_bytes(void **state)
+TEST(test_envelope_has_the_documented_bytes)
 {
-    (void)state;
     static const char *const expected[] = {"464c4f3100000000070000000000000000000000000000008000000358ab5903"
                                            "0001020000000000000000fb0b40a392fd4bfa",
                                            "464c4f3100000001070000000000000000000000000000008000000355a124ee"
@@ -45,9 +44,8 @@ static void test_envelope_has_the_documented_bytes(void **state)
     }
 }
 
-static void test_any_changed_byte_is_corruption_and_no_wrong_key(void **state)
+TEST(test_any_changed_byte_is_corruption_and_no_wrong_key)
 {
-    (void)state;
     for (size_t w = 0; w < 2; w++) {
         seal(writers[w], 0, SIZE, sealed);
         assert_int_equal(open_as(writers[w], "a/b", 0, SEALED), 0);
@@ -63,9 +61,8 @@ static void test_any_changed_byte_is_corruption_and_no_wrong_key(void **state)
     }
 }
 
-static void test_frames_are_bound_to_name_position_and_object(void **state)
+TEST(test_frames_are_bound_to_name_position_and_object)
 {
-    (void)state;
     static unsigned char other[SEALED];
     for (size_t w = 0; w < 2; w++) {
         const struct envelope_keys *k = writers[w];
@@ -83,9 +80,8 @@ static void test_frames_are_bound_to_name_position_and_object(void **state)
     }
 }
 
-static void test_first_key_encrypts_and_any_key_decrypts(void **state)
+TEST(test_first_key_encrypts_and_any_key_decrypts)
 {
-    (void)state;
     seal(&old, 0, SIZE, sealed);
     assert_null(memmem(sealed, SEALED, content, 16));
     assert_int_equal(open_as(&rotated, "a/b", 0, SEALED), 0);
@@ -96,25 +92,12 @@ static void test_first_key_encrypts_and_any_key_decrypts(void **state)
     assert_int_equal(open_as(&old, "a/b", 0, SEALED), ERR_WRONG_KEY);
 }
 
-static void test_other_magic_in_an_intact_header_is_no_corruption(void **state)
+TEST(test_other_magic_in_an_intact_header_is_no_corruption)
 {
-    (void)state;
     for (size_t w = 0; w < 2; w++) {
         seal(writers[w], 0, SIZE, sealed);
         sealed[3]++;
         store_be32(sealed + 28, crc32c(0, sealed, 28));
         assert_int_equal(open_as(writers[w], "a/b", 0, SEALED), ERR_UNSUPPORTED_VERSION);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_envelope_has_the_documented_bytes),
-        cmocka_unit_test(test_any_changed_byte_is_corruption_and_no_wrong_key),
-        cmocka_unit_test(test_frames_are_bound_to_name_position_and_object),
-        cmocka_unit_test(test_first_key_encrypts_and_any_key_decrypts),
-        cmocka_unit_test(test_other_magic_in_an_intact_header_is_no_corruption),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

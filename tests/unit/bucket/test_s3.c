@@ -94,10 +94,9 @@ static void assert_contains(const char *text, const char *part)
         fail_msg("no \"%s\" in: %s", part, text);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static struct http_client client = {send_request, NULL};
-    (void)state;
     sim = sim_create(1);
     env = sim_host_env(sim_host_create(sim, "node"));
     env->trusted_http = &client;
@@ -105,18 +104,18 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     bucket_close(bucket);
     bucket = NULL;
     sim_destroy(sim);
     return 0;
 }
 
-static void test_url_and_variables_select_the_address(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_url_and_variables_select_the_address)
 {
-    (void)state;
     static const struct {
         const char *location;
         char *environment[5];
@@ -150,9 +149,8 @@ static void test_url_and_variables_select_the_address(void **state)
     }
 }
 
-static void test_bad_settings_are_rejected(void **state)
+TEST(test_bad_settings_are_rejected)
 {
-    (void)state;
     static const char *const locations[] = {"",
                                             "/dir",
                                             "file://dir",
@@ -182,9 +180,8 @@ static void test_bad_settings_are_rejected(void **state)
     assert_contains(error.message, "/key: the file does not exist");
 }
 
-static void test_permanent_errors_are_explained_and_not_retried(void **state)
+TEST(test_permanent_errors_are_explained_and_not_retried)
 {
-    (void)state;
     static char *const environment[] = {KEYS, NULL};
     static const struct {
         unsigned code;
@@ -215,9 +212,8 @@ static void test_permanent_errors_are_explained_and_not_retried(void **state)
     }
 }
 
-static void test_listing_skips_foreign_names_and_rejects_other_documents(void **state)
+TEST(test_listing_skips_foreign_names_and_rejects_other_documents)
 {
-    (void)state;
     static char *const environment[] = {KEYS, NULL};
     assert_int_equal(open_bucket("s3://b/p", environment), 0);
     list("cuts/1");
@@ -249,9 +245,8 @@ static void expect_listing_with(const char *credential)
     assert_int_equal(status, 0);
 }
 
-static void test_expired_credentials_are_replaced(void **state)
+TEST(test_expired_credentials_are_replaced)
 {
-    (void)state;
     static char *const environment[] = {"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/role", NULL};
     assert_int_equal(open_bucket("s3://b", environment), 0);
     list("");
@@ -268,9 +263,8 @@ static void test_expired_credentials_are_replaced(void **state)
     expect_listing_with("Credential=third/");
 }
 
-static void test_named_profile_is_never_replaced_by_another_identity(void **state)
+TEST(test_named_profile_is_never_replaced_by_another_identity)
 {
-    (void)state;
     static char *const environment[] = {KEYS, "AWS_PROFILE=backup", NULL};
     strcpy(config.credentials_file, "/credentials");
     assert_int_equal(open_bucket("s3://b", environment), 0);
@@ -284,20 +278,4 @@ static void test_named_profile_is_never_replaced_by_another_identity(void **stat
                            "d=\r\n[z]\naws_access_key_id=e");
     list("");
     expect_listing_with("Credential=c/");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_url_and_variables_select_the_address, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_bad_settings_are_rejected, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_permanent_errors_are_explained_and_not_retried, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_listing_skips_foreign_names_and_rejects_other_documents, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_expired_credentials_are_replaced, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_named_profile_is_never_replaced_by_another_identity, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,10 @@
 
 #include "node/base/prng.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TIMEOUT_MS = 100, REMEMBER_MS = 1000, MUTATIONS = 20000 };
 
@@ -77,23 +75,23 @@ static void start(size_t memory_bytes)
                                      &(struct aggregator_sink){NULL, on_store, on_emit, on_reject});
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     f = (struct fixture){0};
     start(0);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     aggregator_destroy(f.aggregator);
     struct bytes *all[] = {&f.input, &f.key, &f.value, &f.headers, &f.error, &f.state_key, &f.state_value};
     for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++)
         bytes_close(all[i]);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void add(const char *group, const char *id, uint32_t count, const char *value)
 {
@@ -124,9 +122,8 @@ static void expect_one_rejection(const char *cause)
     f.rejected = 0;
 }
 
-static void test_values_are_verbatim_and_ordered_by_integer_ids(void **state)
+TEST(test_values_are_verbatim_and_ordered_by_integer_ids)
 {
-    (void)state;
     add("a\"\\\né", "10", 3, "12345678901234567890123");
     add("a\"\\\né", "9", 3, "{\"b\": 1.0}");
     add("a\"\\\né", "-1", 3, "null");
@@ -135,18 +132,16 @@ static void test_values_are_verbatim_and_ordered_by_integer_ids(void **state)
                                         "\"parts\":[null,{\"b\": 1.0},12345678901234567890123]}");
 }
 
-static void test_values_are_ordered_by_arrival_if_an_id_is_text(void **state)
+TEST(test_values_are_ordered_by_arrival_if_an_id_is_text)
 {
-    (void)state;
     add("g", "2", 3, "1");
     add("g", "0/7", 3, "2");
     add("g", "1", 3, "3");
     assert_non_null(strstr(text(&f.value), "[1,2,3]"));
 }
 
-static void test_aggregate_has_headers_of_first_part(void **state)
+TEST(test_aggregate_has_headers_of_first_part)
 {
-    (void)state;
     const struct flotilla_header headers[] = {
         {"part", 4, "1", 1},  {"parts", 5, "2", 1}, {"message-id", 10, "m", 1}, {"partner", 7, "p", 1},
         {"null", 4, NULL, 0}, {"empty", 5, "", 0},  {"other", 5, "o", 1}};
@@ -157,9 +152,8 @@ static void test_aggregate_has_headers_of_first_part(void **state)
     assert_string_equal(text(&f.headers), "partner=p;null;empty=;");
 }
 
-static void test_late_part_is_rejected_unchanged(void **state)
+TEST(test_late_part_is_rejected_unchanged)
 {
-    (void)state;
     add("g", "0", 2, "0");
     tick(TIMEOUT_MS - 1);
     assert_int_equal(f.emitted, 0);
@@ -175,9 +169,8 @@ static void test_late_part_is_rejected_unchanged(void **state)
     assert_string_equal(text(&f.headers), "part=1;");
 }
 
-static void test_repeat_is_dropped_until_forgotten(void **state)
+TEST(test_repeat_is_dropped_until_forgotten)
 {
-    (void)state;
     add("g", "0", 1, "0");
     tick(REMEMBER_MS - 1);
     add("g", "0", 1, "0");
@@ -187,9 +180,8 @@ static void test_repeat_is_dropped_until_forgotten(void **state)
     assert_int_equal(f.emitted, 2);
 }
 
-static void test_part_is_rejected_with_bad_count_or_id(void **state)
+TEST(test_part_is_rejected_with_bad_count_or_id)
 {
-    (void)state;
     add("g", "0", 2, "0");
     add("g", "1", 3, "0");
     expect_one_rejection("must agree");
@@ -203,9 +195,8 @@ static void test_part_is_rejected_with_bad_count_or_id(void **state)
     expect_one_rejection("1024 bytes");
 }
 
-static void test_state_grows_linearly_up_to_part_limit(void **state)
+TEST(test_state_grows_linearly_up_to_part_limit)
 {
-    (void)state;
     for (unsigned i = 0; i <= AGGREGATE_MAX_PARTS; i++)
         add("g", decimal(i), 0, "0");
     expect_one_rejection("10000 parts");
@@ -214,9 +205,8 @@ static void test_state_grows_linearly_up_to_part_limit(void **state)
     assert_in_range(f.stored_bytes, 1, 50 * AGGREGATE_MAX_PARTS);
 }
 
-static void test_aggregate_stays_within_byte_limit(void **state)
+TEST(test_aggregate_stays_within_byte_limit)
 {
-    (void)state;
     char value[5000] = {0};
     memset(value, '1', sizeof(value) - 1);
     for (unsigned i = 0; f.rejected == 0; i++)
@@ -226,9 +216,8 @@ static void test_aggregate_stays_within_byte_limit(void **state)
     assert_in_range(f.value.size, AGGREGATE_MAX_BYTES - 2 * sizeof(value), AGGREGATE_MAX_BYTES);
 }
 
-static void test_memory_is_limited_and_fully_returned(void **state)
+TEST(test_memory_is_limited_and_fully_returned)
 {
-    (void)state;
     size_t open[2];
     start(100000);
     for (unsigned round = 0; round < 2; round++) {
@@ -245,9 +234,8 @@ static void test_memory_is_limited_and_fully_returned(void **state)
     assert_int_equal(open[0], open[1]);
 }
 
-static void test_waits_only_with_count_and_free_memory(void **state)
+TEST(test_waits_only_with_count_and_free_memory)
 {
-    (void)state;
     start(100000);
     add("window", "0", 0, "0");
     assert_false(aggregator_can_wait(f.aggregator));
@@ -261,9 +249,8 @@ static void test_waits_only_with_count_and_free_memory(void **state)
     assert_false(aggregator_can_wait(f.aggregator));
 }
 
-static void test_tick_ends_limited_number_of_aggregates(void **state)
+TEST(test_tick_ends_limited_number_of_aggregates)
 {
-    (void)state;
     enum { COUNT = 5000 };
     for (unsigned i = 0; i < COUNT; i++)
         add(decimal(i), "0", 2, "0");
@@ -296,9 +283,8 @@ static bool restore(const void *key, size_t key_size, const void *value, size_t 
     return aggregator_restore(f.aggregator, &record);
 }
 
-static void test_version_1_encodings_are_stable(void **state)
+TEST(test_version_1_encodings_are_stable)
 {
-    (void)state;
     tick(5);
     expect_bytes(&f.input, DATA(TICK_V1));
     aggregator_apply(f.aggregator, DATA(PART_V1));
@@ -314,9 +300,8 @@ static void test_version_1_encodings_are_stable(void **state)
     expect_one_rejection("late");
 }
 
-static void test_unknown_version_and_missing_data_are_refused(void **state)
+TEST(test_unknown_version_and_missing_data_are_refused)
 {
-    (void)state;
     aggregator_apply(f.aggregator, DATA("\2\2" TIME));
     expect_one_rejection("malformed");
     aggregator_apply(f.aggregator, NULL, 0);
@@ -338,9 +323,8 @@ static struct bytes mutate(struct prng *prng, const char *data, size_t size)
     return (struct bytes){copy, size, size};
 }
 
-static void test_aggregator_drains_after_mutated_inputs_and_records(void **state)
+TEST(test_aggregator_drains_after_mutated_inputs_and_records)
 {
-    (void)state;
     unsigned long seed = getenv("SEED") != NULL ? strtoul(getenv("SEED"), NULL, 10) : 1;
     print_message("SEED=%lu\n", seed);
     struct prng prng;
@@ -362,27 +346,4 @@ static void test_aggregator_drains_after_mutated_inputs_and_records(void **state
     }
     assert_in_range(restored, MUTATIONS / 10, MUTATIONS * 9 / 10);
     assert_in_range(f.rejected, MUTATIONS / 10, MUTATIONS * 9 / 10);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_values_are_verbatim_and_ordered_by_integer_ids),
-        TEST(test_values_are_ordered_by_arrival_if_an_id_is_text),
-        TEST(test_aggregate_has_headers_of_first_part),
-        TEST(test_late_part_is_rejected_unchanged),
-        TEST(test_repeat_is_dropped_until_forgotten),
-        TEST(test_part_is_rejected_with_bad_count_or_id),
-        TEST(test_state_grows_linearly_up_to_part_limit),
-        TEST(test_aggregate_stays_within_byte_limit),
-        TEST(test_memory_is_limited_and_fully_returned),
-        TEST(test_waits_only_with_count_and_free_memory),
-        TEST(test_tick_ends_limited_number_of_aggregates),
-        TEST(test_version_1_encodings_are_stable),
-        TEST(test_unknown_version_and_missing_data_are_refused),
-        TEST(test_aggregator_drains_after_mutated_inputs_and_records),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,13 +4,11 @@
 #include "client/cli/pipe/aggregator.h"
 
 #include "node/base/prng.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUPS = 10, IDS = 8, TRANSACTIONS = 200, MAX_RECORDS = 8192, TIMEOUT_MS = 100, TEXT_SIZE = 128 };
 
@@ -276,9 +274,8 @@ static bool passes(unsigned long seed, enum sabotage sabotage)
     return has_passed;
 }
 
-static void test_aggregator_agrees_with_model_despite_faults(void **state)
+TEST(test_aggregator_agrees_with_model_despite_faults)
 {
-    (void)state;
     if (getenv("SEED") != NULL) {
         assert_true(passes(strtoul(getenv("SEED"), NULL, 10), NO_SABOTAGE));
         return;
@@ -291,18 +288,8 @@ static void test_aggregator_agrees_with_model_despite_faults(void **state)
     assert_true(coverage.repeats > 0 && coverage.remembered_repeats > 0 && coverage.dropped_tombstones > 0);
 }
 
-static void test_checker_detects_every_sabotage(void **state)
+TEST(test_checker_detects_every_sabotage)
 {
-    (void)state;
     for (enum sabotage sabotage = NO_SABOTAGE + 1; sabotage < SABOTAGE_COUNT; sabotage++)
         assert_false(passes(1, sabotage));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_aggregator_agrees_with_model_despite_faults),
-        cmocka_unit_test(test_checker_detects_every_sabotage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,10 @@
 /* Tests what the drill counts as a fault, and how it explains pauses. */
 #include "client/cli/drill/pauses.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { ALL = (1 << READERS) - 1, LOG = 1 << READER_TAIL | 1 << READER_AUDIT };
 
@@ -39,11 +37,10 @@ static void expect(struct checker *c, unsigned complete, struct checker_result e
     free(c);
 }
 
-static void test_ranges_agree_with_an_array(void **state)
+TEST(test_ranges_agree_with_an_array)
 {
     struct ranges r = {0};
     bool is_member[256] = {false};
-    (void)state;
     for (uint32_t i = 0, x = 1; i < 4000; i++) {
         x = x * 1664525 + 1013904223;
         assert_int_equal(ranges_add(&r, x >> 24), !is_member[x >> 24]);
@@ -58,9 +55,8 @@ static void test_ranges_agree_with_an_array(void **state)
     ranges_close(&r);
 }
 
-static void test_missing_record_is_lost_only_if_a_reader_has_passed_it(void **state)
+TEST(test_missing_record_is_lost_only_if_a_reader_has_passed_it)
 {
-    (void)state;
     for (int has_marker = 0; has_marker <= 1; has_marker++) {
         struct checker *c = begin(10);
         receive(c, ALL, 0, 3);
@@ -70,9 +66,8 @@ static void test_missing_record_is_lost_only_if_a_reader_has_passed_it(void **st
     }
 }
 
-static void test_record_that_disappears_after_its_delivery_is_lost(void **state)
+TEST(test_record_that_disappears_after_its_delivery_is_lost)
 {
-    (void)state;
     for (int has_audit = 0; has_audit <= 1; has_audit++) {
         struct checker *c = begin(10);
         receive(c, ALL & ~(1 << READER_AUDIT), 0, 10);
@@ -81,10 +76,9 @@ static void test_record_that_disappears_after_its_delivery_is_lost(void **state)
     }
 }
 
-static void test_repetition_is_a_fault_only_in_the_log(void **state)
+TEST(test_repetition_is_a_fault_only_in_the_log)
 {
     struct checker *c = begin(10);
-    (void)state;
     receive(c, ALL, 0, 10);
     receive(c, ALL & ~LOG, 4, 10);
     struct checker_result r = checker_check(c);
@@ -95,10 +89,9 @@ static void test_repetition_is_a_fault_only_in_the_log(void **state)
     expect(c, ALL, (struct checker_result){.duplicated = 1, .redelivered = {6, 6}});
 }
 
-static void test_order_holds_except_in_the_queue_and_for_failed_records(void **state)
+TEST(test_order_holds_except_in_the_queue_and_for_failed_records)
 {
     struct checker *c = begin(4);
-    (void)state;
     checker_produced(c, 0, 4, false);
     checker_produced(c, 0, 5, true);
     receive(c, 1 << READER_QUEUE, 3, 4);
@@ -110,9 +103,8 @@ static void test_order_holds_except_in_the_queue_and_for_failed_records(void **s
     expect(c, ALL, (struct checker_result){.reordered = 1});
 }
 
-static void test_queue_has_skipped_a_record_only_once_it_is_empty(void **state)
+TEST(test_queue_has_skipped_a_record_only_once_it_is_empty)
 {
-    (void)state;
     for (unsigned is_empty = 0; is_empty <= 1; is_empty++) {
         struct checker *c = begin(10);
         receive(c, LOG, 0, 10);
@@ -122,10 +114,9 @@ static void test_queue_has_skipped_a_record_only_once_it_is_empty(void **state)
     }
 }
 
-static void test_retention_neither_causes_nor_hides_a_loss(void **state)
+TEST(test_retention_neither_causes_nor_hides_a_loss)
 {
     struct checker *c = begin(0);
-    (void)state;
     for (uint64_t i = 0; i < 1000000; i++) {
         checker_produced(c, 0, i, true);
         receive(c, i == 7 ? 0 : i < 999800 ? ALL & ~(1 << READER_AUDIT) : ALL, i, i + 1);
@@ -138,19 +129,17 @@ static void test_retention_neither_causes_nor_hides_a_loss(void **state)
     expect(c, ALL, (struct checker_result){.unverified = 800});
 }
 
-static void test_altered_record_counts_once_for_all_readers(void **state)
+TEST(test_altered_record_counts_once_for_all_readers)
 {
     struct checker *c = begin(0);
-    (void)state;
     for (unsigned i = 0; i < 2 * READERS; i++)
         checker_altered(c, i % 2);
     expect(c, ALL, (struct checker_result){.altered = 2});
 }
 
-static void test_records_of_a_deleted_topic_are_unverified(void **state)
+TEST(test_records_of_a_deleted_topic_are_unverified)
 {
     struct checker *c = begin(10);
-    (void)state;
     c->is_topic_deleted = true;
     expect(c, ALL, (struct checker_result){.unverified = 10});
 }
@@ -162,10 +151,9 @@ static void wait_for(struct pauses *p, enum pause_flow flow, unsigned partition,
     pauses_progress(p, flow, partition, end_ms);
 }
 
-static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
+TEST(test_pause_gets_only_an_event_of_its_time_and_kind)
 {
     static struct pauses p = {.min_ms = 20};
-    (void)state;
     wait_for(&p, FLOW_WRITES, 0, 500, 519);
     wait_for(&p, FLOW_WRITES, 0, 1000, 1030);
     wait_for(&p, FLOW_WRITES, 1, 1001, 1041);
@@ -197,7 +185,7 @@ static void test_pause_gets_only_an_event_of_its_time_and_kind(void **state)
     pauses_close(&p);
 }
 
-static void test_pause_gets_the_gravest_event_that_accounts_for_its_length(void **state)
+TEST(test_pause_gets_the_gravest_event_that_accounts_for_its_length)
 {
     /* The pause begins at 0. Each event is read after a rebalance of 7 ms, or else after a failover. */
     static const struct {
@@ -224,7 +212,6 @@ static void test_pause_gets_the_gravest_event_that_accounts_for_its_length(void 
         {4800, false, "node_returned", "info", 4000, 3000, NULL},
         {4800, false, "node_returned", "info", 6000, 0, NULL},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         struct pauses p = {0};
         wait_for(&p, FLOW_GROUP, 0, 0, cases[i].length_ms);
@@ -242,22 +229,4 @@ static void test_pause_gets_the_gravest_event_that_accounts_for_its_length(void 
             fail_msg("case %zu has the event %s", i, id != NULL ? id : "(none)");
         pauses_close(&p);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ranges_agree_with_an_array),
-        cmocka_unit_test(test_missing_record_is_lost_only_if_a_reader_has_passed_it),
-        cmocka_unit_test(test_record_that_disappears_after_its_delivery_is_lost),
-        cmocka_unit_test(test_repetition_is_a_fault_only_in_the_log),
-        cmocka_unit_test(test_order_holds_except_in_the_queue_and_for_failed_records),
-        cmocka_unit_test(test_queue_has_skipped_a_record_only_once_it_is_empty),
-        cmocka_unit_test(test_retention_neither_causes_nor_hides_a_loss),
-        cmocka_unit_test(test_pause_gets_only_an_event_of_its_time_and_kind),
-        cmocka_unit_test(test_pause_gets_the_gravest_event_that_accounts_for_its_length),
-        cmocka_unit_test(test_altered_record_counts_once_for_all_readers),
-        cmocka_unit_test(test_records_of_a_deleted_topic_are_unverified),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,10 @@
 #include "client/cli/util/format.h"
 #include "client/cli/util/record_json.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const struct flotilla_header headers[] = {{"trace", 5, "7f", 2}, {"empty", 5, NULL, 0}};
 
@@ -45,18 +43,16 @@ static void assert_formatted(const char *format, const struct flotilla_record *r
     free(text);
 }
 
-static void test_format_expands_all_tokens(void **state)
+TEST(test_format_expands_all_tokens)
 {
-    (void)state;
     const struct flotilla_record r = record();
     static const char expected[] = "orders/3@12345678901 1767225600123 customer-7(10)=two words(9) "
                                    "trace=7f,empty= 100%";
     assert_formatted("%t/%p@%o %T %k(%K)=%s(%S) %h 100%%", &r, expected, sizeof(expected) - 1);
 }
 
-static void test_format_prints_different_sizes_for_null_and_empty(void **state)
+TEST(test_format_prints_different_sizes_for_null_and_empty)
 {
-    (void)state;
     struct flotilla_record r = record();
     r.key = r.value = NULL;
     r.key_size = r.value_size = 0;
@@ -65,27 +61,24 @@ static void test_format_prints_different_sizes_for_null_and_empty(void **state)
     assert_formatted("%K%S", &r, "00", 2);
 }
 
-static void test_format_expands_escapes(void **state)
+TEST(test_format_expands_escapes)
 {
-    (void)state;
     const struct flotilla_record r = record();
     static const char expected[] = "a\tb\r\n\0\\\x01\xff\\q\\";
     assert_formatted("a\\tb\\r\\n\\0\\\\\\x01\\xFF\\q\\", &r, expected, sizeof(expected) - 1);
     assert_formatted("\\x1", &r, "\\x1", 3);
 }
 
-static void test_format_leaves_binary_value_unchanged(void **state)
+TEST(test_format_leaves_binary_value_unchanged)
 {
-    (void)state;
     struct flotilla_record r = record();
     r.value = "\0\xff\n%s\0";
     r.value_size = 6;
     assert_formatted("%s", &r, r.value, 6);
 }
 
-static void test_format_rejects_unknown_token(void **state)
+TEST(test_format_rejects_unknown_token)
 {
-    (void)state;
     struct error error;
     assert_int_equal(format_check("%s %k %o %p %t %T %h %S %K %% \\n plain", &error), 0);
     assert_int_equal(format_check("%q", &error), ERR_INVALID_ARGUMENT);
@@ -110,9 +103,8 @@ static json_t *as_json(const struct flotilla_record *r)
     return root;
 }
 
-static void test_utf8_record_is_written_as_json_strings(void **state)
+TEST(test_utf8_record_is_written_as_json_strings)
 {
-    (void)state;
     const struct flotilla_record r = record();
     json_t *root = as_json(&r), *list = json_object_get(root, "headers");
     assert_string_equal(json_string_value(json_object_get(root, "topic")), "orders");
@@ -127,9 +119,8 @@ static void test_utf8_record_is_written_as_json_strings(void **state)
     json_decref(root);
 }
 
-static void test_binary_value_is_written_as_base64_in_json(void **state)
+TEST(test_binary_value_is_written_as_base64_in_json)
 {
-    (void)state;
     static const struct {
         const char *bytes;
         size_t size;
@@ -162,9 +153,8 @@ static void assert_same(const void *a, size_t a_size, const void *b, size_t b_si
     }
 }
 
-static void test_json_round_trip_preserves_record(void **state)
+TEST(test_json_round_trip_preserves_record)
 {
-    (void)state;
     static const char bytes[] = "\xff\0line\nline\t\xfe";
     for (size_t size = 0; size < sizeof(bytes); size++) {
         struct flotilla_record r = record();
@@ -196,9 +186,8 @@ static void test_json_round_trip_preserves_record(void **state)
 }
 
 /* Users may write JSON records by hand, so all fields except the value are optional. */
-static void test_omitted_json_fields_get_defaults(void **state)
+TEST(test_omitted_json_fields_get_defaults)
 {
-    (void)state;
     static const char line[] = "{\"value\":\"hello\"}";
     struct record_json r;
     assert_true(record_json_read(&r, line, strlen(line)));
@@ -210,9 +199,8 @@ static void test_omitted_json_fields_get_defaults(void **state)
     record_json_close(&r);
 }
 
-static void test_invalid_json_record_is_rejected(void **state)
+TEST(test_invalid_json_record_is_rejected)
 {
-    (void)state;
     static const char *const lines[] = {
         "",
         "hello",
@@ -232,21 +220,4 @@ static void test_invalid_json_record_is_rejected(void **state)
         assert_false(record_json_read(&r, lines[i], strlen(lines[i])));
         record_json_close(&r);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_format_expands_all_tokens),
-        cmocka_unit_test(test_format_prints_different_sizes_for_null_and_empty),
-        cmocka_unit_test(test_format_expands_escapes),
-        cmocka_unit_test(test_format_leaves_binary_value_unchanged),
-        cmocka_unit_test(test_format_rejects_unknown_token),
-        cmocka_unit_test(test_utf8_record_is_written_as_json_strings),
-        cmocka_unit_test(test_binary_value_is_written_as_base64_in_json),
-        cmocka_unit_test(test_json_round_trip_preserves_record),
-        cmocka_unit_test(test_omitted_json_fields_get_defaults),
-        cmocka_unit_test(test_invalid_json_record_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

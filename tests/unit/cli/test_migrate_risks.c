@@ -6,19 +6,17 @@
 #include "node/api/definitions/rabbitmq_translate.h"
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/amqp/policy.h"
-#include <setjmp.h>
 #include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct migration m;
 static struct kafka_migration k;
 static struct moving_topic topic = {.name = "t"};
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static const struct cli_command command = {.name = "migrate cutover"};
-    (void)state;
     m = (struct migration){.command = &command, .source.url = "kafka://source"};
     k = (struct kafka_migration){.m = &m, .noted = json_object()};
     topic.settings = json_object();
@@ -26,15 +24,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     json_decref(m.report);
     json_decref(m.risks);
     json_decref(k.noted);
     json_decref(topic.settings);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Parses JSON with single quotes. */
 __attribute__((format(printf, 1, 2))) static json_t *parse(const char *format, ...)
@@ -68,10 +67,9 @@ static bool is_listed(const char *name, const char *list)
     return strstr(list, word) != NULL;
 }
 
-static void test_gate_opens_only_when_each_risk_is_named(void **state)
+TEST(test_gate_opens_only_when_each_risk_is_named)
 {
     const char *ids[] = {"queue:a:ttl", "queue:a", "queue:*:ttl"};
-    (void)state;
     m.accepted = (struct cli_list){.items = ids, .count = CLI_COUNT(ids)};
     assert_true(migrate_risk(&m, "queue", "a", "ttl", "text"));
     assert_int_equal(migrate_gate(&m), CLI_OK);
@@ -83,7 +81,7 @@ static void test_gate_opens_only_when_each_risk_is_named(void **state)
 
 /* ---- Kafka ---- */
 
-static void test_every_topic_setting_moves_or_is_a_risk(void **state)
+TEST(test_every_topic_setting_moves_or_is_a_risk)
 {
     static const char harmless[] =
         " compression.gzip.level compression.lz4.level compression.type compression.zstd.level "
@@ -91,7 +89,6 @@ static void test_every_topic_setting_moves_or_is_a_risk(void **state)
         "local.retention.ms min.insync.replicas remote.log.copy.disable remote.log.delete.on.disable "
         "remote.storage.enable segment.bytes segment.ms ";
     size_t count;
-    (void)state;
     for (const struct topic_config_key *key = topic_config_keys(&count); count-- > 0; key++) {
         if (key->support == TOPIC_CONFIG_NO_EFFECT || key->support == TOPIC_CONFIG_UNLISTED ||
             strstr(key->name, "migration.") != NULL)
@@ -114,9 +111,8 @@ static void test_every_topic_setting_moves_or_is_a_risk(void **state)
     }
 }
 
-static void test_topic_with_unknown_cleanup_policy_deletes_nothing(void **state)
+TEST(test_topic_with_unknown_cleanup_policy_deletes_nothing)
 {
-    (void)state;
     settings_translate(&k, &topic, "retention.ms", "1000", SETTING_OF_TOPIC);
     settings_keep_records(&k, &topic,
                           settings_translate(&k, &topic, "cleanup.policy", "archive", SETTING_OF_TOPIC));
@@ -126,11 +122,10 @@ static void test_topic_with_unknown_cleanup_policy_deletes_nothing(void **state)
 
 /* ---- RabbitMQ ---- */
 
-static void test_every_queue_setting_that_differs_is_a_risk(void **state)
+TEST(test_every_queue_setting_that_differs_is_a_risk)
 {
     const struct rabbit_survey s = {.m = &m};
     const struct queue_setting_key *key;
-    (void)state;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         json_t *queue = parse("{'name': 'q', 'type': '%s', 'arguments': {}}",
                               queue_setting_fits(key->name, false) ? "quorum" : "stream");
@@ -158,12 +153,11 @@ static json_t *survey(json_t *definitions)
     return t.document;
 }
 
-static void test_policy_with_any_key_stays_or_fails_the_import(void **state)
+TEST(test_policy_with_any_key_stays_or_fails_the_import)
 {
     static const char *const values[] = {"2000", "2000000",          "-2", "'all'",
                                          "'7D'", "'reject-publish'", "[]", "'at-least-once'"};
     const char *key;
-    (void)state;
     for (size_t i = 0; (key = rabbitmq_policy_key(i)) != NULL; i++) {
         size_t kept = 0;
         for (size_t v = 0; v < CLI_COUNT(values); v++) {
@@ -180,7 +174,7 @@ static void test_policy_with_any_key_stays_or_fails_the_import(void **state)
     }
 }
 
-static void test_unknown_definitions_are_risks(void **state)
+TEST(test_unknown_definitions_are_risks)
 {
     static const char *const cases[][2] = {
         {"'queues': [{'name': 'q', 'arguments': {'x-future': 1}}]", "queue:q:x-future"},
@@ -201,7 +195,6 @@ static void test_unknown_definitions_are_risks(void **state)
         {"'global_parameters': [{'name': 'cluster_name', 'value': 'a'}]", ""},
         {"'future': [1]", "section:future:unsupported"},
     };
-    (void)state;
     for (size_t i = 0; i < CLI_COUNT(cases); i++) {
         json_decref(survey(parse("{%s}", cases[i][0])));
         expect_risk(cases[i][1][0] != 0, cases[i][1], "");
@@ -214,7 +207,7 @@ static void test_unknown_definitions_are_risks(void **state)
         sections, sizeof(sections) - 1, loss                                                                 \
     }
 
-static void test_message_parts_that_the_conversion_loses_are_found(void **state)
+TEST(test_message_parts_that_the_conversion_loses_are_found)
 {
     static const struct {
         const char *sections;
@@ -231,7 +224,6 @@ static void test_message_parts_that_the_conversion_loses_are_found(void **state)
         CASE(DATA "\0\x53\x78\xc1\1\0", "other-sections"),
         CASE(DATA "\xff", "other-sections"),
     };
-    (void)state;
     for (size_t i = 0; i < CLI_COUNT(cases); i++) {
         struct message_traits traits = {0};
         content_examine(&traits, cases[i].sections, cases[i].size);
@@ -239,20 +231,4 @@ static void test_message_parts_that_the_conversion_loses_are_found(void **state)
         if (cases[i].loss != NULL)
             assert_string_equal(traits.losses[0], cases[i].loss);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_gate_opens_only_when_each_risk_is_named),
-        TEST(test_every_topic_setting_moves_or_is_a_risk),
-        TEST(test_topic_with_unknown_cleanup_policy_deletes_nothing),
-        TEST(test_every_queue_setting_that_differs_is_a_risk),
-        TEST(test_policy_with_any_key_stays_or_fails_the_import),
-        TEST(test_unknown_definitions_are_risks),
-        TEST(test_message_parts_that_the_conversion_loses_are_found),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,11 @@
 #include "client/cli/util/position.h"
 #include "proto/util/units.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const struct cli_command command = {
     .name = "topic create",
@@ -96,9 +94,8 @@ static void assert_rejected(struct parsed p, const char *expected)
     }
 }
 
-static void test_duration_with_unit_is_converted_to_ms(void **state)
+TEST(test_duration_with_unit_is_converted_to_ms)
 {
-    (void)state;
     static const struct {
         const char *text;
         int64_t ms;
@@ -113,9 +110,8 @@ static void test_duration_with_unit_is_converted_to_ms(void **state)
     }
 }
 
-static void test_options_of_every_kind_are_parsed(void **state)
+TEST(test_options_of_every_kind_are_parsed)
 {
-    (void)state;
     struct parsed p = PARSE("--flag", "name", "--text=a=b", "-p", "7", "--size", "2KiB", "--wait", "2s", "-i",
                             "one", "--item", "two");
     assert_int_equal(p.status, CLI_OK);
@@ -132,9 +128,8 @@ static void test_options_of_every_kind_are_parsed(void **state)
     cli_list_free(&p.list);
 }
 
-static void test_omitted_options_keep_defaults(void **state)
+TEST(test_omitted_options_keep_defaults)
 {
-    (void)state;
     struct parsed p = PARSE("name", "--", "--flag");
     assert_int_equal(p.status, CLI_OK);
     assert_false(p.flag);
@@ -144,9 +139,8 @@ static void test_omitted_options_keep_defaults(void **state)
     assert_string_equal(p.rest[1], "--flag");
 }
 
-static void test_invalid_options_are_rejected_with_reason(void **state)
+TEST(test_invalid_options_are_rejected_with_reason)
 {
-    (void)state;
     assert_rejected(PARSE("x", "--partitoins", "3"),
                     "unknown option --partitoins; did you mean --partitions?");
     assert_rejected(PARSE("x", "--partitoins=3"), "did you mean --partitions?");
@@ -168,9 +162,8 @@ static void test_invalid_options_are_rejected_with_reason(void **state)
     assert_rejected(PARSE("a", "b", "c"), "too many arguments");
 }
 
-static void test_help_shows_usage_and_defaults_within_80_columns(void **state)
+TEST(test_help_shows_usage_and_defaults_within_80_columns)
 {
-    (void)state;
     static const char *const shown[] = {"Create a topic",
                                         "Usage: flotilla topic create [OPTIONS] NAME",
                                         "-p, --partitions N",
@@ -195,9 +188,8 @@ static void test_help_shows_usage_and_defaults_within_80_columns(void **state)
     }
 }
 
-static void test_counts_and_sizes_are_formatted_readably(void **state)
+TEST(test_counts_and_sizes_are_formatted_readably)
 {
-    (void)state;
     char text[32];
     assert_string_equal(cli_count(text, sizeof(text), 0), "0");
     assert_string_equal(cli_count(text, sizeof(text), 999), "999");
@@ -209,9 +201,8 @@ static void test_counts_and_sizes_are_formatted_readably(void **state)
     assert_string_equal(cli_bytes(text, sizeof(text), 1ull << 30), "1 GiB");
 }
 
-static void test_table_columns_are_aligned(void **state)
+TEST(test_table_columns_are_aligned)
 {
-    (void)state;
     static const char *const headings[] = {"NAME", "N", "LAST"};
     static const bool right[] = {false, true, false};
     char *text = NULL;
@@ -232,7 +223,7 @@ static void test_table_columns_are_aligned(void **state)
     free(text);
 }
 
-static void test_time_with_zone_is_converted_to_utc(void **state)
+TEST(test_time_with_zone_is_converted_to_utc)
 {
     static const char *const same[] = {"2026-03-01",
                                        "2026-03-01T00:00:00Z",
@@ -245,26 +236,10 @@ static void test_time_with_zone_is_converted_to_utc(void **state)
         "2026-03-01T00:00+24:00",  "2026-03-01T00:00+01:60", "2026-03-01T00:00+1",     "2026-03-01T00:00+01:",
         "2026-03-01T00:00+01:000", "2026-03-01T00:00 IST",   "2026-02-29T00:00+01:00", "2026-03-01-10:00"};
     int64_t time_ms;
-    (void)state;
     for (size_t i = 0; i < CLI_COUNT(same); i++)
         if (!position_parse_time(same[i], &time_ms) || time_ms != INT64_C(1772323200000))
             fail_msg("%s", same[i]);
     for (size_t i = 0; i < CLI_COUNT(invalid); i++)
         if (position_parse_time(invalid[i], &time_ms))
             fail_msg("%s", invalid[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_duration_with_unit_is_converted_to_ms),
-        cmocka_unit_test(test_options_of_every_kind_are_parsed),
-        cmocka_unit_test(test_omitted_options_keep_defaults),
-        cmocka_unit_test(test_invalid_options_are_rejected_with_reason),
-        cmocka_unit_test(test_help_shows_usage_and_defaults_within_80_columns),
-        cmocka_unit_test(test_counts_and_sizes_are_formatted_readably),
-        cmocka_unit_test(test_time_with_zone_is_converted_to_utc),
-        cmocka_unit_test(test_table_columns_are_aligned),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,16 +6,14 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <glob.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define HEAD  "name: p\nfrom: {topic: in}\n"
 #define STEPS HEAD "to: {topic: out}\nsteps:\n" /* The first step is on line 5. */
@@ -136,9 +134,8 @@ static pid_t child_pid(void)
     return pid;
 }
 
-static void test_crash_of_jq_fails_only_its_message(void **state)
+TEST(test_crash_of_jq_fails_only_its_message)
 {
-    (void)state;
     /* Every version of libjq overflows its stack when it compares such values. The stack is small, because
      * values that overflow the usual one can exceed the limit on CPU time while they are built. */
     struct rlimit usual;
@@ -155,9 +152,8 @@ static void test_crash_of_jq_fails_only_its_message(void **state)
     assert_string_equal(run("2"), "out true;");
 }
 
-static void test_exhausted_memory_fails_only_its_message(void **state)
+TEST(test_exhausted_memory_fails_only_its_message)
 {
-    (void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
     skip();
 #endif
@@ -166,9 +162,8 @@ static void test_exhausted_memory_fails_only_its_message(void **state)
     assert_string_equal(run("3"), "out 3;");
 }
 
-static void test_killed_child_costs_no_message(void **state)
+TEST(test_killed_child_costs_no_message)
 {
-    (void)state;
     load(STEPS "- transform: . + 1");
     assert_string_equal(run("1"), "out 2;");
     pid_t first = child_pid();
@@ -183,9 +178,8 @@ static void test_killed_child_costs_no_message(void **state)
     assert_int_equal(child_pid(), 0);
 }
 
-static void test_child_inherits_no_descriptor_or_password(void **state)
+TEST(test_child_inherits_no_descriptor_or_password)
 {
-    (void)state;
     char path[64], environment[4096];
     int inheritable = fcntl(STDERR_FILENO, F_DUPFD, 50);
     setenv("FLOTILLA_PASSWORD", "secret", 1);
@@ -202,9 +196,8 @@ static void test_child_inherits_no_descriptor_or_password(void **state)
     fclose(file);
 }
 
-static void test_busy_child_ends_with_its_parent(void **state)
+TEST(test_busy_child_ends_with_its_parent)
 {
-    (void)state;
     load(STEPS "- filter: 'last(range(.))'");
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     fflush(stdout);
@@ -222,9 +215,8 @@ static void test_busy_child_ends_with_its_parent(void **state)
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
 }
 
-static void test_mistakes_are_reported_with_their_lines(void **state)
+TEST(test_mistakes_are_reported_with_their_lines)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"", ":1: the file is empty"},
         {"a: [", "invalid YAML"},
@@ -271,9 +263,8 @@ static void test_mistakes_are_reported_with_their_lines(void **state)
     }
 }
 
-static void test_plan_has_the_settings_of_its_file(void **state)
+TEST(test_plan_has_the_settings_of_its_file)
 {
-    (void)state;
     load("name: p\nfrom: {topic: a, start: end}\nto: {queue: a}\nsteps: [aggregate: {timeout: 2s, remember: "
          "1m}]");
     assert_true(plan->starts_at_end);
@@ -283,9 +274,8 @@ static void test_plan_has_the_settings_of_its_file(void **state)
     assert_int_equal(plan->aggregate.remember_ms, 60000);
 }
 
-static void test_unchanged_value_keeps_its_bytes(void **state)
+TEST(test_unchanged_value_keeps_its_bytes)
 {
-    (void)state;
     load(STEPS);
     assert_string_equal(run("\xff"), "out \xff;");
     load(STEPS "- transform: 'if .debug then .n = 2 else . end # comment'");
@@ -294,9 +284,8 @@ static void test_unchanged_value_keeps_its_bytes(void **state)
     assert_string_equal(run(NULL), "out tombstone;");
 }
 
-static void test_filter_accepts_only_json(void **state)
+TEST(test_filter_accepts_only_json)
 {
-    (void)state;
     static const char *const invalid[] = {
         "",          "text", "nan",  "01",     "1.",       "+1",           "1 2",
         "[1,]",      "{",    "\"\\", "\"\t\"", "\"\xff\"", "\"\xc0\x80\"", "\"\xed\xa0\x80\"",
@@ -310,9 +299,8 @@ static void test_filter_accepts_only_json(void **state)
     assert_string_equal(run(NULL), "");
 }
 
-static void test_transform_needs_exactly_one_result(void **state)
+TEST(test_transform_needs_exactly_one_result)
 {
-    (void)state;
     load(STEPS "- transform: .[] + 1");
     assert_contains(run("[]"), "has no result");
     assert_contains(run("[1,2]"), "more than one result");
@@ -320,18 +308,16 @@ static void test_transform_needs_exactly_one_result(void **state)
     assert_string_equal(run("[1]"), "out 2;");
 }
 
-static void test_arguments_that_libjq_mishandles_are_rejected(void **state)
+TEST(test_arguments_that_libjq_mishandles_are_rejected)
 {
-    (void)state;
     load(STEPS "- transform: '. as [$format, $text] | 0 | strftime($format) | index($text)'");
     assert_contains(run("[null]"), "strftime needs a string");
     assert_contains(run("[\"%Y\",\"\"]"), "index cannot search");
     assert_string_equal(run("[\"%Y\",\"7\"]"), "out 2;");
 }
 
-static void test_endless_expression_fails_only_its_message(void **state)
+TEST(test_endless_expression_fails_only_its_message)
 {
-    (void)state;
     load(STEPS "- transform: 'reduce range(.) as $i (0; . + 1)'");
     assert_contains(run("1e15"), "CPU time");
     assert_string_equal(run("3"), "out 3;");
@@ -348,9 +334,8 @@ static void expect_transform(const char *expression, const char *input, const ch
     assert_contains(run(input), expected);
 }
 
-static void test_number_that_is_not_computed_with_keeps_its_digits(void **state)
+TEST(test_number_that_is_not_computed_with_keeps_its_digits)
 {
-    (void)state;
     expect_transform("{user}", "{\"user\":\"a\",\"time\":1700000000123456789}", "out {\"user\":\"a\"};");
     expect_transform("{b: .a, n: (.n + 1)}",
                      "{\"s\":\"\\\"1\",\"n\":1,\"t\":null,\"a\":[-" A ",1.10,1.000000000000000001]}",
@@ -363,9 +348,8 @@ static void test_number_that_is_not_computed_with_keeps_its_digits(void **state)
     assert_contains(run("18446744073709551615"), "key=18446744073709551615 ");
 }
 
-static void test_different_long_numbers_are_never_equal(void **state)
+TEST(test_different_long_numbers_are_never_equal)
 {
-    (void)state;
     const char *ids = "[" A "," B "," A "]";
     expect_transform("[.[0] == .[1], .[0] == .[2], .[0] > .[1], .[1] == " A ", .[0] == " A ", "
                      "[.[0]] == [.[1]], {a: .[0]} <= {a: .[1]}, ([.[0]] | contains([" B "]))]",
@@ -378,9 +362,8 @@ static void test_different_long_numbers_are_never_equal(void **state)
                      "[" A ",900719925474099.30e1,1.0,0.30000000000000004]", "[true,true,true]");
 }
 
-static void test_computing_with_long_integer_fails(void **state)
+TEST(test_computing_with_long_integer_fails)
 {
-    (void)state;
     expect_transform(". + 1", A, "2^53");
     expect_transform("tonumber * 10", "\"" A "\"", "2^53");
     assert_contains(run("1e308"), "infinite");
@@ -397,9 +380,8 @@ static void test_computing_with_long_integer_fails(void **state)
     assert_contains(printed, "would round a constant");
 }
 
-static void test_expression_sees_the_current_variables(void **state)
+TEST(test_expression_sees_the_current_variables)
 {
-    (void)state;
     const struct flotilla_header headers[] = {HEADER("a", "1"), HEADER("flotilla-ttl", "5"),
                                               HEADER("b", "\xff")};
     load(STEPS "- key: $key + .\n- transform: '[$key, $headers, $timestamp]'");
@@ -409,9 +391,8 @@ static void test_expression_sees_the_current_variables(void **state)
     assert_contains(run("null"), "the key is null");
 }
 
-static void test_parts_are_numbered_across_splits_and_filters(void **state)
+TEST(test_parts_are_numbered_across_splits_and_filters)
 {
-    (void)state;
     const struct flotilla_header headers[] = {HEADER("message-id", "m"), HEADER("part", "9")};
     load(STEPS "- split: .[]\n- split: .[]\n- filter: . > 0");
     assert_string_equal(run_with(NULL, "[[5,0,6],[],[7]]", headers, 2),
@@ -422,9 +403,8 @@ static void test_parts_are_numbered_across_splits_and_filters(void **state)
     assert_contains(run(NULL), "is a tombstone");
 }
 
-static void test_outputs_are_limited(void **state)
+TEST(test_outputs_are_limited)
 {
-    (void)state;
     load(STEPS "- split: 'range(.[0]) as $n | reduce range(.[1]) as $i (\"x\" * 1024; [., .])'");
     assert_contains(run("[1,60]"), "larger than 16 MiB");
     assert_contains(run("[9,13]"), "larger than 64 MiB");
@@ -435,9 +415,8 @@ static void test_outputs_are_limited(void **state)
     assert_int_equal(result.count, 10000);
 }
 
-static void test_first_matching_rule_wins(void **state)
+TEST(test_first_matching_rule_wins)
 {
-    (void)state;
     load(HEAD "steps:\n- route: [{when: . > 5, topic: a}, {when: . > 1, queue: b}, {when: . < 0, topic: a}]");
     assert_int_equal(plan->destination_count, 2);
     assert_string_equal(run("6"), "a 6;");
@@ -448,9 +427,8 @@ static void test_first_matching_rule_wins(void **state)
     assert_string_equal(run("false"), "out false;");
 }
 
-static void test_aggregate_step_describes_parts(void **state)
+TEST(test_aggregate_step_describes_parts)
 {
-    (void)state;
     const struct flotilla_header headers[] = {HEADER("message-id", "m"), HEADER("part", "1"),
                                               HEADER("parts", "4"), HEADER("correlation-id", "c")};
     load(STEPS "- aggregate: {by: key}");
@@ -477,9 +455,8 @@ static int dry_run(const char *input, bool uses_json)
     return status;
 }
 
-static void test_dry_run_prints_aggregates_and_dead_letters(void **state)
+TEST(test_dry_run_prints_aggregates_and_dead_letters)
 {
-    (void)state;
     load(STEPS "- key: .\n- aggregate: {count: 2}\n- transform: '[.complete, .parts]'");
     assert_int_equal(dry_run("1\n2\nx\n1", false), CLI_OK);
     assert_contains(printed, "line 3 -> queue p.dead (dead letter)\n  error: key on line 5");
@@ -499,9 +476,8 @@ static void preview(const char *value)
     assert_true(pipe_steps_preview(plan->steps, &m, "3/812"));
 }
 
-static void test_announced_message_gets_its_own_result(void **state)
+TEST(test_announced_message_gets_its_own_result)
 {
-    (void)state;
     load(STEPS "- transform: 'last(range(.))'");
     assert_true(pipe_steps_begin_preview(plan->steps));
     preview("3");
@@ -523,31 +499,7 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[1], CHILD_ARGUMENT) == 0)
         return pipe_steps_serve();
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_crash_of_jq_fails_only_its_message),
-        cmocka_unit_test(test_exhausted_memory_fails_only_its_message),
-        cmocka_unit_test(test_killed_child_costs_no_message),
-        cmocka_unit_test(test_child_inherits_no_descriptor_or_password),
-        cmocka_unit_test(test_busy_child_ends_with_its_parent),
-        cmocka_unit_test(test_mistakes_are_reported_with_their_lines),
-        cmocka_unit_test(test_plan_has_the_settings_of_its_file),
-        cmocka_unit_test(test_unchanged_value_keeps_its_bytes),
-        cmocka_unit_test(test_filter_accepts_only_json),
-        cmocka_unit_test(test_transform_needs_exactly_one_result),
-        cmocka_unit_test(test_arguments_that_libjq_mishandles_are_rejected),
-        cmocka_unit_test(test_endless_expression_fails_only_its_message),
-        cmocka_unit_test(test_number_that_is_not_computed_with_keeps_its_digits),
-        cmocka_unit_test(test_different_long_numbers_are_never_equal),
-        cmocka_unit_test(test_computing_with_long_integer_fails),
-        cmocka_unit_test(test_expression_sees_the_current_variables),
-        cmocka_unit_test(test_parts_are_numbered_across_splits_and_filters),
-        cmocka_unit_test(test_outputs_are_limited),
-        cmocka_unit_test(test_first_matching_rule_wins),
-        cmocka_unit_test(test_aggregate_step_describes_parts),
-        cmocka_unit_test(test_dry_run_prints_aggregates_and_dead_letters),
-        cmocka_unit_test(test_announced_message_gets_its_own_result),
-    };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     pipe_plan_destroy(plan);
     return failed;
 }

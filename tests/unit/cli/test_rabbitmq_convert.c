@@ -1,10 +1,8 @@
 /* Tests the conversion of the messages that `flotilla migrate` reads from RabbitMQ. */
 #include "client/cli/migrate/rabbitmq/convert.h"
 #include "proto/reserved_headers.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static bool is_imported(const char *name)
 {
@@ -28,19 +26,11 @@ static bool is_imported(const char *name)
     return is_found;
 }
 
-static void test_publishers_header_does_not_gain_the_rights_of_the_import(void **state)
+TEST(test_publishers_header_does_not_gain_the_rights_of_the_import)
 {
-    (void)state;
     assert_true(is_imported(HEADER_DEDUP_ID));
     for (const struct reserved_header *row = reserved_headers; row < reserved_headers + reserved_header_count;
          row++)
         if (row->setter != SET_BY_ANYONE && strstr(row->name, HEADER_RESERVED_PREFIX) != NULL)
             assert_false(is_imported(row->name));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_publishers_header_does_not_gain_the_rights_of_the_import)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

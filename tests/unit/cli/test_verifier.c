@@ -1,12 +1,10 @@
 /* The fault tests rely on the verifier, so these tests check that it detects each kind of violation. */
 #include "tests/cluster/support/verifier.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { COUNT = 100, PARTITIONS = 3 };
 
@@ -81,9 +79,8 @@ static struct verifier_result end(struct fixture *s)
     return v;
 }
 
-static void test_verifier_finds_no_violation_when_all_records_are_read(void **state)
+TEST(test_verifier_finds_no_violation_when_all_records_are_read)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
@@ -93,9 +90,8 @@ static void test_verifier_finds_no_violation_when_all_records_are_read(void **st
     assert_int_equal(v.read, COUNT);
 }
 
-static void test_verifier_counts_unread_record_as_lost(void **state)
+TEST(test_verifier_counts_unread_record_as_lost)
 {
-    (void)state;
     for (uint64_t lost = 0; lost < COUNT; lost += 33) {
         struct fixture s;
         begin(&s);
@@ -109,9 +105,8 @@ static void test_verifier_counts_unread_record_as_lost(void **state)
 }
 
 /* A record counts as lost if it is read at an offset other than the acknowledged one. */
-static void test_verifier_counts_record_at_wrong_offset_as_lost(void **state)
+TEST(test_verifier_counts_record_at_wrong_offset_as_lost)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
@@ -121,9 +116,8 @@ static void test_verifier_counts_record_at_wrong_offset_as_lost(void **state)
     assert_int_equal(v.lost, 1);
 }
 
-static void test_verifier_counts_record_read_twice_as_duplicate(void **state)
+TEST(test_verifier_counts_record_read_twice_as_duplicate)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
@@ -134,9 +128,8 @@ static void test_verifier_counts_record_read_twice_as_duplicate(void **state)
 }
 
 /* Every duplicate is counted, and the 8-bit counter does not wrap around to "never read". */
-static void test_verifier_counts_every_duplicate(void **state)
+TEST(test_verifier_counts_every_duplicate)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
@@ -148,9 +141,8 @@ static void test_verifier_counts_every_duplicate(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-static void test_verifier_counts_swapped_records_as_out_of_order(void **state)
+TEST(test_verifier_counts_swapped_records_as_out_of_order)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 4);
@@ -164,9 +156,8 @@ static void test_verifier_counts_swapped_records_as_out_of_order(void **state)
     assert_int_equal(v.lost, 2);
 }
 
-static void test_verifier_counts_decreasing_offset_as_out_of_order(void **state)
+TEST(test_verifier_counts_decreasing_offset_as_out_of_order)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT - 1);
@@ -175,9 +166,8 @@ static void test_verifier_counts_decreasing_offset_as_out_of_order(void **state)
     assert_int_equal(v.out_of_order, 1);
 }
 
-static void test_verifier_counts_changed_value_as_altered(void **state)
+TEST(test_verifier_counts_changed_value_as_altered)
 {
-    (void)state;
     static const char *const values[] = {"value 98", "value 99 ", "", "Value 99"};
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
         struct fixture s;
@@ -192,9 +182,8 @@ static void test_verifier_counts_changed_value_as_altered(void **state)
 
 /* The test reads two records that were never sent: one has no number, and the other has a number out of
  * range. */
-static void test_verifier_counts_unsent_record_as_altered(void **state)
+TEST(test_verifier_counts_unsent_record_as_altered)
 {
-    (void)state;
     struct fixture s;
     begin(&s);
     read_from_to(&s, 0, COUNT);
@@ -208,9 +197,8 @@ static void test_verifier_counts_unsent_record_as_altered(void **state)
 }
 
 /* A record whose delivery failed may or may not be in the log. Neither case is a violation. */
-static void test_verifier_does_not_count_failed_delivery_as_violation(void **state)
+TEST(test_verifier_does_not_count_failed_delivery_as_violation)
 {
-    (void)state;
     struct fixture s;
     memset(&s, 0, sizeof(s));
     verifier_init(&s.verifier, COUNT);
@@ -226,21 +214,4 @@ static void test_verifier_does_not_count_failed_delivery_as_violation(void **sta
     assert_true(verifier_is_clean(&v));
     assert_int_equal(v.acknowledged, 1);
     assert_int_equal(v.read, 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_verifier_finds_no_violation_when_all_records_are_read),
-        cmocka_unit_test(test_verifier_counts_unread_record_as_lost),
-        cmocka_unit_test(test_verifier_counts_record_at_wrong_offset_as_lost),
-        cmocka_unit_test(test_verifier_counts_record_read_twice_as_duplicate),
-        cmocka_unit_test(test_verifier_counts_every_duplicate),
-        cmocka_unit_test(test_verifier_counts_swapped_records_as_out_of_order),
-        cmocka_unit_test(test_verifier_counts_decreasing_offset_as_out_of_order),
-        cmocka_unit_test(test_verifier_counts_changed_value_as_altered),
-        cmocka_unit_test(test_verifier_counts_unsent_record_as_altered),
-        cmocka_unit_test(test_verifier_does_not_count_failed_delivery_as_violation),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

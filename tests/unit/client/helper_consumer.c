@@ -1,9 +1,6 @@
 /* Implements the test consumer; see helper_consumer.h. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 #include <stdlib.h>

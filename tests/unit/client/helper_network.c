@@ -1,9 +1,6 @@
 /* Implements the simulated network and clock; see helper_network.h. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_network.h"
 #include <stdio.h>

@@ -1,9 +1,6 @@
 /* Implements the test producer; see helper_producer.h. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 #include <stdlib.h>

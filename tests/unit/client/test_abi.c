@@ -1,9 +1,6 @@
 /* Tests the conventions of the public API: structs from older and newer headers, errors, and contexts. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/include/flotilla_queues.h"
 #include "tests/unit/client/helper_server.h"
@@ -22,9 +19,8 @@ static struct flotilla_consumer *consumer;
 static char error[512];
 #define ERROR error, sizeof(error)
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     server = server_start(2);
     options = flotilla_options_create();
     return flotilla_options_set(options, "group", "g1", ERROR) ||
@@ -33,9 +29,8 @@ static int set_up(void **state)
            flotilla_consumer_create(&consumer, client, NULL, ERROR);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     flotilla_consumer_destroy(consumer);
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
@@ -43,6 +38,8 @@ static int tear_down(void **state)
     server_stop(server);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Produces a record with the value "v", and returns the timestamp with which it is consumed. */
 static int64_t round_trip(const struct flotilla_new_record *record)
@@ -58,14 +55,13 @@ static int64_t round_trip(const struct flotilla_new_record *record)
     return timestamp_ms;
 }
 
-static void test_shorter_and_longer_structs_are_accepted(void **state)
+TEST(test_shorter_and_longer_structs_are_accepted)
 {
     struct {
         struct flotilla_new_record known;
         int64_t added;
     } r = {.added = 0};
 
-    (void)state;
     assert_int_equal(flotilla_consumer_subscribe(consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0, ERROR),
                      0);
     r.known = FLOTILLA_NEW_RECORD(.value = "v", .value_size = 1, .timestamp_ms = 7);
@@ -78,7 +74,7 @@ static void test_shorter_and_longer_structs_are_accepted(void **state)
 }
 
 /* A size of -1 comes from an unchecked read(), or from libraries in which it selects strlen. */
-static void test_record_and_message_with_impossible_size_are_rejected(void **state)
+TEST(test_record_and_message_with_impossible_size_are_rejected)
 {
     const struct flotilla_header headers[] = {
         {"k", SIZE_MAX, "v", 1}, {"k", 1, "v", SIZE_MAX}, {"k", 1, NULL, 1}, {NULL, 0, "v", 1}};
@@ -95,7 +91,6 @@ static void test_record_and_message_with_impossible_size_are_rejected(void **sta
     };
     struct flotilla_sender *sender;
 
-    (void)state;
     assert_int_equal(flotilla_sender_create(&sender, client, NULL, NULL, NULL, ERROR), 0);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct flotilla_new_record r = cases[i];
@@ -147,11 +142,10 @@ static void expect_all_calls_to_reject(const void *s, int status)
     flotilla_sender_destroy(sender);
 }
 
-static void test_struct_without_size_or_with_unknown_field_is_rejected(void **state)
+TEST(test_struct_without_size_or_with_unknown_field_is_rejected)
 {
     const size_t zeroed[64] = {0}, newer[64] = {64 * sizeof(size_t), [63] = 1};
 
-    (void)state;
     expect_all_calls_to_reject(NULL, FLOTILLA_ERR_INVALID_ARGUMENT);
     expect_all_calls_to_reject(zeroed, FLOTILLA_ERR_INVALID_ARGUMENT);
     expect_all_calls_to_reject((size_t[64]){sizeof(void *)}, FLOTILLA_ERR_INVALID_ARGUMENT);
@@ -159,11 +153,10 @@ static void test_struct_without_size_or_with_unknown_field_is_rejected(void **st
     expect_all_calls_to_reject(newer, FLOTILLA_ERR_UNSUPPORTED);
 }
 
-static void test_poll_returns_the_error_of_a_partition_once(void **state)
+TEST(test_poll_returns_the_error_of_a_partition_once)
 {
     struct flotilla_batch *batch;
 
-    (void)state;
     assert_int_equal(flotilla_consumer_subscribe(consumer, "orders", 9, FLOTILLA_START_BEGINNING, 0, ERROR),
                      0);
     assert_int_equal(flotilla_consumer_poll(consumer, TIMEOUT_MS, &batch, ERROR),
@@ -196,11 +189,10 @@ static int connect_with_context(const char *bootstrap, const char *addresses, co
     return rc;
 }
 
-static void test_context_applies_only_to_its_own_addresses(void **state)
+TEST(test_context_applies_only_to_its_own_addresses)
 {
     const char *here = server_bootstrap(server), *bad_ca = ", \"ca_file\": \"/missing.pem\"";
 
-    (void)state;
     assert_int_equal(connect_with_context(NULL, here, ""), 0);
     assert_int_equal(connect_with_context(NULL, here, ", \"typo\": 1"), FLOTILLA_ERR_INVALID_ARGUMENT);
     assert_int_equal(connect_with_context(here, here, bad_ca), 0);
@@ -210,7 +202,7 @@ static void test_context_applies_only_to_its_own_addresses(void **state)
     assert_int_equal(connect_with_context(here, "elsewhere:9192", bad_ca), 0);
 }
 
-static void test_count_without_its_array_is_rejected(void **state)
+TEST(test_count_without_its_array_is_rejected)
 {
     const int results[] = {
         flotilla_produce(producer, "orders", 0, &FLOTILLA_NEW_RECORD(.header_count = 1), ERROR),
@@ -221,22 +213,6 @@ static void test_count_without_its_array_is_rejected(void **state)
                       ERROR),
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(results) / sizeof(results[0]); i++)
         assert_int_equal(results[i], FLOTILLA_ERR_INVALID_ARGUMENT);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_record_and_message_with_impossible_size_are_rejected, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_shorter_and_longer_structs_are_accepted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_struct_without_size_or_with_unknown_field_is_rejected, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_poll_returns_the_error_of_a_partition_once, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_context_applies_only_to_its_own_addresses, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_count_without_its_array_is_rejected, set_up, tear_down),
-    };
-    return cmocka_run_group_tests_name("client/abi", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests the public API with real threads and sockets against the model broker. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/include/flotilla.h"
 #include "tests/unit/client/helper_server.h"
@@ -116,7 +113,7 @@ static int consume_to_the_end(struct flotilla_consumer *consumer)
     return count;
 }
 
-static void test_client_delivers_all_records_despite_broken_connections(void **state)
+TEST(test_client_delivers_all_records_despite_broken_connections)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -125,7 +122,6 @@ static void test_client_delivers_all_records_despite_broken_connections(void **s
     struct tally tally = {0};
     char error[300];
 
-    (void)state;
     assert_int_equal(
         flotilla_producer_create(&producer, client, NULL, on_delivery, &tally, error, sizeof(error)), 0);
     produce_from_threads(s, producer);
@@ -148,7 +144,7 @@ static void test_client_delivers_all_records_despite_broken_connections(void **s
     server_stop(s);
 }
 
-static void test_failed_admin_call_reports_its_cause(void **state)
+TEST(test_failed_admin_call_reports_its_cause)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -156,7 +152,6 @@ static void test_failed_admin_call_reports_its_cause(void **state)
     char error[300];
     int64_t offset;
 
-    (void)state;
     assert_int_equal(flotilla_offset_list(client, "orders", 1, FLOTILLA_OFFSET_END, TIMEOUT_MS, &offset,
                                           error, sizeof(error)),
                      0);
@@ -184,13 +179,12 @@ static void test_failed_admin_call_reports_its_cause(void **state)
     server_stop(s);
 }
 
-static void test_cluster_status_retries_when_node_has_no_metadata_yet(void **state)
+TEST(test_cluster_status_retries_when_node_has_no_metadata_yet)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
     const char *info;
 
-    (void)state;
     assert_int_equal(flotilla_cluster_status(client, TIMEOUT_MS, &info, NULL, 0), 0);
     assert_non_null(strstr(info, "\"controller\":2,"));
     flotilla_result_free(info);
@@ -198,14 +192,13 @@ static void test_cluster_status_retries_when_node_has_no_metadata_yet(void **sta
     server_stop(s);
 }
 
-static void test_produce_fails_after_block_timeout_when_cluster_is_down(void **state)
+TEST(test_produce_fails_after_block_timeout_when_cluster_is_down)
 {
     struct flotilla_client *client;
     struct flotilla_producer *producer;
     struct flotilla_options *options = flotilla_options_create();
     char error[300];
 
-    (void)state;
     assert_int_equal(flotilla_client_create(&client, "no port here:x", NULL, error, sizeof(error)),
                      FLOTILLA_ERR_INVALID_ARGUMENT);
     flotilla_options_set(options, "block.ms", "50", NULL, 0);
@@ -230,7 +223,7 @@ static void *produce_to_unknown_topic(void *data)
 }
 
 /* All waiting threads must get the error. None may keep waiting until block.ms expires. */
-static void test_produce_to_unknown_topic_fails_on_all_threads(void **state)
+TEST(test_produce_to_unknown_topic_fails_on_all_threads)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_options *options = flotilla_options_create();
@@ -239,7 +232,6 @@ static void test_produce_to_unknown_topic_fails_on_all_threads(void **state)
     struct worker workers[THREADS];
     pthread_t threads[THREADS];
 
-    (void)state;
     flotilla_options_set(options, "block.ms", "10000", NULL, 0);
     assert_int_equal(flotilla_client_create(&client, server_bootstrap(s), options, NULL, 0), 0);
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
@@ -274,7 +266,7 @@ static void *produce_oversized(void *data)
     return NULL;
 }
 
-static void test_concurrent_synchronous_produces_each_get_their_own_error_message(void **state)
+TEST(test_concurrent_synchronous_produces_each_get_their_own_error_message)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -282,7 +274,6 @@ static void test_concurrent_synchronous_produces_each_get_their_own_error_messag
     struct worker workers[THREADS];
     pthread_t threads[THREADS];
 
-    (void)state;
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){producer, i, 0};
@@ -314,13 +305,12 @@ static void produce_again(void *data, const struct flotilla_delivery *d)
                                      &FLOTILLA_NEW_RECORD(.value = "x", .value_size = 1), NULL, 0);
 }
 
-static void test_produce_during_destroy_is_rejected(void **state)
+TEST(test_produce_during_destroy_is_rejected)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
     struct again again = {0};
 
-    (void)state;
     assert_int_equal(flotilla_producer_create(&again.producer, client, NULL, produce_again, &again, NULL, 0),
                      0);
     assert_int_equal(flotilla_produce_sync(again.producer, "orders", 0,
@@ -346,14 +336,13 @@ static uint64_t now_ms(void)
 }
 
 /* A poll must block when there are no reports, or a thread that only polls would spin. */
-static void test_producer_poll_blocks_until_timeout_when_there_are_no_reports(void **state)
+TEST(test_producer_poll_blocks_until_timeout_when_there_are_no_reports)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
     struct flotilla_producer *producer;
     struct tally tally = {0};
 
-    (void)state;
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, on_delivery, &tally, NULL, 0), 0);
     uint64_t begun = now_ms();
     assert_int_equal(flotilla_producer_poll(producer, 50, NULL, 0), 0);
@@ -386,7 +375,7 @@ static bool is_readable(int fd, int timeout_ms)
 
 /* Covers the features for single-threaded applications: synchronous produce, a custom partitioner, pollable
  * descriptors and statistics. */
-static void test_client_signals_pollable_descriptors_for_application_event_loop(void **state)
+TEST(test_client_signals_pollable_descriptors_for_application_event_loop)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_options *options = flotilla_options_create();
@@ -398,7 +387,6 @@ static void test_client_signals_pollable_descriptors_for_application_event_loop(
     int64_t offset = -1;
     char error[300];
 
-    (void)state;
     flotilla_options_set_partitioner(options, always_two, &chosen);
     assert_int_equal(flotilla_client_create(&client, server_bootstrap(s), NULL, error, sizeof(error)), 0);
     assert_int_equal(flotilla_producer_create(&producer, client, options, count_reports, &reports, NULL, 0),
@@ -459,7 +447,7 @@ static void test_client_signals_pollable_descriptors_for_application_event_loop(
 
 /* With at-most-once, the consumer holds a batch back until its commit succeeds. A seek must drop that
  * batch. */
-static void test_seek_drops_uncommitted_batch_in_at_most_once_mode(void **state)
+TEST(test_seek_drops_uncommitted_batch_in_at_most_once_mode)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -468,7 +456,6 @@ static void test_seek_drops_uncommitted_batch_in_at_most_once_mode(void **state)
     struct flotilla_consumer *consumer;
     struct flotilla_batch *batch = NULL;
 
-    (void)state;
     flotilla_options_set(options, "group", "g1", NULL, 0);
     flotilla_options_set(options, "processing", "at-most-once", NULL, 0);
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
@@ -526,7 +513,7 @@ static int checks_in_a_child(struct flotilla_client *client, struct flotilla_pro
     return 0;
 }
 
-static void test_client_returns_unsupported_in_forked_child(void **state)
+TEST(test_client_returns_unsupported_in_forked_child)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client;
@@ -534,7 +521,6 @@ static void test_client_returns_unsupported_in_forked_child(void **state)
     struct flotilla_consumer *consumer;
     int status = -1;
 
-    (void)state;
     assert_int_equal(flotilla_client_create(&client, server_bootstrap(s), NULL, NULL, 0), 0);
     assert_int_equal(flotilla_producer_create(&producer, client, NULL, NULL, NULL, NULL, 0), 0);
     assert_int_equal(flotilla_consumer_create(&consumer, client, NULL, NULL, 0), 0);
@@ -553,22 +539,4 @@ static void test_client_returns_unsupported_in_forked_child(void **state)
     flotilla_producer_destroy(producer);
     flotilla_client_destroy(client);
     server_stop(s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_client_delivers_all_records_despite_broken_connections),
-        cmocka_unit_test(test_failed_admin_call_reports_its_cause),
-        cmocka_unit_test(test_cluster_status_retries_when_node_has_no_metadata_yet),
-        cmocka_unit_test(test_produce_fails_after_block_timeout_when_cluster_is_down),
-        cmocka_unit_test(test_produce_to_unknown_topic_fails_on_all_threads),
-        cmocka_unit_test(test_concurrent_synchronous_produces_each_get_their_own_error_message),
-        cmocka_unit_test(test_produce_during_destroy_is_rejected),
-        cmocka_unit_test(test_producer_poll_blocks_until_timeout_when_there_are_no_reports),
-        cmocka_unit_test(test_client_signals_pollable_descriptors_for_application_event_loop),
-        cmocka_unit_test(test_seek_drops_uncommitted_batch_in_at_most_once_mode),
-        cmocka_unit_test(test_client_returns_unsupported_in_forked_child),
-    };
-    return cmocka_run_group_tests_name("client/api", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests that processing=at-most-once repeats no record, and skips none unless the consumer fails. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/api/consumer.h"
 #include "tests/unit/client/helper_server.h"
@@ -51,15 +48,16 @@ static void start(void (*prepare)(struct broker *b))
     restart();
 }
 
-static int stop(void **state)
+static int stop(void **)
 {
-    (void)state;
     flotilla_consumer_destroy(consumer);
     consumer = NULL;
     flotilla_client_destroy(client);
     server_stop(server);
     return 0;
 }
+
+TEST_FIXTURE(NULL, stop);
 
 /* Polls a batch and reads the offsets from `first` up to `end`. */
 static struct flotilla_batch *read_range(int64_t first, int64_t end)
@@ -72,9 +70,8 @@ static struct flotilla_batch *read_range(int64_t first, int64_t end)
     return batch;
 }
 
-static void test_unread_records_survive_destroy_and_unsubscribe(void **state)
+TEST(test_unread_records_survive_destroy_and_unsubscribe)
 {
-    (void)state;
     start(append_batches);
     flotilla_batch_release(read_range(0, 3));
     assert_int_equal(flotilla_consumer_commit(consumer, TIMEOUT_MS, NULL, 0), 0);
@@ -86,9 +83,8 @@ static void test_unread_records_survive_destroy_and_unsubscribe(void **state)
     flotilla_batch_release(read_range(5, 10));
 }
 
-static void test_records_after_unread_ones_are_not_repeated(void **state)
+TEST(test_records_after_unread_ones_are_not_repeated)
 {
-    (void)state;
     start(append_batches);
     struct flotilla_batch *first = read_range(0, 3);
     flotilla_batch_release(read_range(10, 15));
@@ -97,9 +93,8 @@ static void test_records_after_unread_ones_are_not_repeated(void **state)
     flotilla_batch_release(read_range(15, 20));
 }
 
-static void test_late_commit_of_an_earlier_batch_does_not_lower_the_offset(void **state)
+TEST(test_late_commit_of_an_earlier_batch_does_not_lower_the_offset)
 {
-    (void)state;
     start(append_batches);
     /* This stands for another thread, which takes the first batch and fails to commit it. */
     struct flotilla_batch *first = inbox_poll(consumer->inbox, TIMEOUT_MS);
@@ -110,11 +105,10 @@ static void test_late_commit_of_an_earlier_batch_does_not_lower_the_offset(void 
     flotilla_batch_release(read_range(20, 30));
 }
 
-static void test_rejected_commit_is_reported_and_stops_the_partition(void **state)
+TEST(test_rejected_commit_is_reported_and_stops_the_partition)
 {
     struct flotilla_batch *batch;
 
-    (void)state;
     start(reject_commits);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(flotilla_consumer_poll(consumer, TIMEOUT_MS, &batch, NULL, 0),
@@ -124,15 +118,4 @@ static void test_rejected_commit_is_reported_and_stops_the_partition(void **stat
                          FLOTILLA_ERR_FENCED_MEMBER);
         subscribe();
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_unread_records_survive_destroy_and_unsubscribe, stop),
-        cmocka_unit_test_teardown(test_records_after_unread_ones_are_not_repeated, stop),
-        cmocka_unit_test_teardown(test_late_commit_of_an_earlier_batch_does_not_lower_the_offset, stop),
-        cmocka_unit_test_teardown(test_rejected_commit_is_reported_and_stops_the_partition, stop),
-    };
-    return cmocka_run_group_tests_name("client/at_most_once", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests options, error codes, the key partitioner and timers. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/api/client.h"
 #include "client/core/base/options.h"
@@ -11,9 +8,8 @@
 #include "proto/error.h"
 #include <string.h>
 
-static void test_public_error_code_has_the_class_of_its_wire_code(void **state)
+TEST(test_public_error_code_has_the_class_of_its_wire_code)
 {
-    (void)state;
 #define X(name, number, cls, text)                                                                           \
     assert_int_equal(flotilla_error_class_of(client_public_error(ERR_##name)), (int)FLOTILLA_CLASS_##cls);
     ERROR_TABLE(X)
@@ -34,12 +30,11 @@ static void check_rejected(struct flotilla_options *o, const char *name, const c
         fail_msg("'%s' is not in: %s", expected, error);
 }
 
-static void test_option_with_invalid_value_is_rejected_with_reason(void **state)
+TEST(test_option_with_invalid_value_is_rejected_with_reason)
 {
     struct flotilla_options *o = flotilla_options_create();
     struct client_settings s;
 
-    (void)state;
     check_rejected(o, "ack", "all", "did you mean acks?");
     check_rejected(o, "message.timeout.ms", "1", "did you mean delivery.timeout.ms?");
     check_rejected(o, "sasl.username", "u", "did you mean sasl.user?");
@@ -68,18 +63,17 @@ static void test_option_with_invalid_value_is_rejected_with_reason(void **state)
 }
 
 /* The choices of the `compression` option must be in the order of enum batch_codec. */
-static void test_compression_choices_match_codec_order(void **state)
+TEST(test_compression_choices_match_codec_order)
 {
     static const char *const names[] = {"none", "gzip", "snappy", "lz4", "zstd"};
 
-    (void)state;
     for (int i = BATCH_GZIP; i <= BATCH_ZSTD; i++)
         assert_int_equal(batch_codec_parse(names[i]), i);
 }
 
 /* The vectors come from the murmur2 tests of Kafka and librdkafka. They cover every length of the unaligned
  * tail, and the empty key. */
-static void test_partition_for_key_matches_kafka_clients(void **state)
+TEST(test_partition_for_key_matches_kafka_clients)
 {
     static const struct {
         const char *key;
@@ -102,27 +96,13 @@ static void test_partition_for_key_matches_kafka_clients(void **state)
     };
     static const int32_t counts[] = {1, 2, 3, 6, 12, 100, 1000003};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(vectors) / sizeof(vectors[0]); i++)
         for (size_t j = 0; j < sizeof(counts) / sizeof(counts[0]); j++)
             assert_int_equal(flotilla_partition_for_key(vectors[i].key, strlen(vectors[i].key), counts[j]),
                              (int32_t)(vectors[i].hash & 0x7fffffff) % counts[j]);
 }
 
-static void test_group_maps_to_partition_by_crc32c(void **state)
+TEST(test_group_maps_to_partition_by_crc32c)
 {
-    (void)state;
     assert_int_equal(flotilla_group_partition("123456789", 1000), 0xe3069283 % 1000); /* The check value. */
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_public_error_code_has_the_class_of_its_wire_code),
-        cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
-        cmocka_unit_test(test_compression_choices_match_codec_order),
-        cmocka_unit_test(test_partition_for_key_matches_kafka_clients),
-        cmocka_unit_test(test_group_maps_to_partition_by_crc32c),
-    };
-    return cmocka_run_group_tests_name("client/basics", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests which offsets a consumer commits, and how commits behave when the coordinator is unreachable. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 
@@ -23,13 +20,12 @@ static void on_commit(void *data, int status, const char *message)
     c->status = status;
 }
 
-static void test_commit_covers_only_processed_records_of_batch(void **state)
+TEST(test_commit_covers_only_processed_records_of_batch)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed committed = {0};
     struct core_commit commit = {.timeout_ns = 1000 * MS, .cb = on_commit, .data = &committed};
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_COMMITTED, 0);
@@ -66,12 +62,11 @@ static void test_commit_covers_only_processed_records_of_batch(void **state)
 }
 
 /* The coordinator is unavailable, so the commit arrives after the topic has been deleted and re-created. */
-static void test_delayed_commit_does_not_apply_to_recreated_topic(void **state)
+TEST(test_delayed_commit_does_not_apply_to_recreated_topic)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct core_commit commit = {.topic = "orders", .offset = 10, .timeout_ns = 5000 * MS};
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_COMMITTED, 0);
     consumer_await(c, &c->count, 10);
@@ -93,12 +88,11 @@ static void test_delayed_commit_does_not_apply_to_recreated_topic(void **state)
 
 /* A new group commits its start offset. Otherwise, with offset.reset=latest, it would skip records that are
  * produced while no member is running. */
-static void test_commit_of_new_group_stores_start_offset(void **state)
+TEST(test_commit_of_new_group_stores_start_offset)
 {
     static const char *const from_the_end[] = {"group", "g1", "offset.reset", "latest", NULL};
     struct consumer *c = consumer_start(1, from_the_end);
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_COMMITTED, 0);
     network_run(&c->n, 100 * MS);
@@ -113,11 +107,10 @@ static void test_commit_of_new_group_stores_start_offset(void **state)
     consumer_stop(c);
 }
 
-static void test_commit_stores_offset_again_after_it_expires(void **state)
+TEST(test_commit_stores_offset_again_after_it_expires)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
-    (void)state;
     consumer_append(c, 0, 10);
     for (int round = 1; round <= 2; round++) {
         c->next[0] = 0;
@@ -132,11 +125,10 @@ static void test_commit_stores_offset_again_after_it_expires(void **state)
 
 /* Releasing later batches must not advance the committed offset past a batch that the application still
  * holds. */
-static void test_commit_does_not_advance_past_unreleased_batch(void **state)
+TEST(test_commit_does_not_advance_past_unreleased_batch)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
@@ -160,11 +152,10 @@ static void test_commit_does_not_advance_past_unreleased_batch(void **state)
 }
 
 /* The metadata must be empty for every partition in the commit. */
-static void test_commit_without_metadata_sends_empty_metadata(void **state)
+TEST(test_commit_without_metadata_sends_empty_metadata)
 {
     struct consumer *c = consumer_start(3, in_a_group);
 
-    (void)state;
     for (uint32_t partition = 0; partition < 3; partition++)
         consumer_append(c, partition, 10);
     core_consumer_subscribe(c->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0);
@@ -177,13 +168,12 @@ static void test_commit_without_metadata_sends_empty_metadata(void **state)
 }
 
 /* A queued commit must time out at its own deadline, even if the commit before it is still being retried. */
-static void test_queued_commit_times_out_at_own_deadline(void **state)
+TEST(test_queued_commit_times_out_at_own_deadline)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed sent = {0}, waiting = {0}, long_timeout = {0};
     struct core_commit commit = {.timeout_ns = 60000 * MS, .cb = on_commit, .data = &sent};
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 10);
@@ -210,13 +200,12 @@ static void test_queued_commit_times_out_at_own_deadline(void **state)
 }
 
 /* No commit callback may run after the consumer is destroyed. */
-static void test_consumer_destroy_completes_pending_commits(void **state)
+TEST(test_consumer_destroy_completes_pending_commits)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed sent = {0}, waiting = {0};
     struct core_commit commit = {.timeout_ns = 1000 * MS, .cb = on_commit, .data = &sent};
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 10);
@@ -233,19 +222,4 @@ static void test_consumer_destroy_completes_pending_commits(void **state)
     /* The first commit was already in flight. */
     assert_int_equal(c->n.broker.partitions[0].committed[1], 10);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delayed_commit_does_not_apply_to_recreated_topic),
-        cmocka_unit_test(test_commit_covers_only_processed_records_of_batch),
-        cmocka_unit_test(test_commit_of_new_group_stores_start_offset),
-        cmocka_unit_test(test_commit_stores_offset_again_after_it_expires),
-        cmocka_unit_test(test_commit_does_not_advance_past_unreleased_batch),
-        cmocka_unit_test(test_commit_without_metadata_sends_empty_metadata),
-        cmocka_unit_test(test_queued_commit_times_out_at_own_deadline),
-        cmocka_unit_test(test_consumer_destroy_completes_pending_commits),
-    };
-    return cmocka_run_group_tests_name("client/commits", tests, NULL, NULL);
 }

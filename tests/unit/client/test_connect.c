@@ -1,10 +1,7 @@
 /* Tests connecting by host name through the public API. The connect timeout applies to each address and
  * excludes the name lookup. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/include/flotilla.h"
 #include "tests/unit/client/helper_server.h"
@@ -19,20 +16,21 @@ enum { WAIT_MS = 20000, SHORT_WAIT_MS = 600 };
 static struct server *server;
 static char error[600];
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     server = server_start(1);
     fake_resolver.slow_lookups = 0;
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     server_stop(server);
     return 0;
 }
+
+GROUP_FIXTURE(fake_resolver_set_up, fake_resolver_tear_down);
+TEST_FIXTURE(set_up, tear_down);
 
 /* Creates a client that bootstraps from `first` and then from `host` with a node's port. `first` is "" or an
  * address list with a trailing comma. */
@@ -58,11 +56,10 @@ static int call(struct flotilla_client *client, int timeout_ms)
                                 sizeof(error));
 }
 
-static void test_client_connects_when_name_lookup_outlasts_connect_timeout(void **state)
+TEST(test_client_connects_when_name_lookup_outlasts_connect_timeout)
 {
     struct flotilla_client *client = create_client("", "slow");
 
-    (void)state;
     assert_int_not_equal(call(client, SHORT_WAIT_MS), 0);
     assert_non_null(strstr(error, "name resolution"));
     fake_resolver_release(1);
@@ -71,29 +68,17 @@ static void test_client_connects_when_name_lookup_outlasts_connect_timeout(void 
     flotilla_client_destroy(client);
 }
 
-static void test_client_uses_second_address_when_first_does_not_respond(void **state)
+TEST(test_client_uses_second_address_when_first_does_not_respond)
 {
     struct flotilla_client *client = create_client("", "two");
 
-    (void)state;
     assert_int_equal(call(client, WAIT_MS), 0);
     flotilla_client_destroy(client);
-}
-
-static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **state)
-{
-    struct flotilla_client *client =
-        create_client("slow:1,slow:2,slow:3,slow:4,slow:5,slow:6,slow:7,slow:8,", "fast");
-
-    (void)state;
-    assert_int_equal(call(client, WAIT_MS), 0);
-    flotilla_client_destroy(client);
-    fake_resolver_release(8);
 }
 
 /* The client must reset the connection. After an orderly close the kernel keeps retransmitting, so an old
  * offset commit could arrive after a network partition heals and overwrite newer commits. */
-static void test_connection_is_reset_when_node_does_not_respond(void **state)
+TEST(test_connection_is_reset_when_node_does_not_respond)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t size = sizeof(address);
@@ -102,7 +87,6 @@ static void test_connection_is_reset_when_node_does_not_respond(void **state)
     char bootstrap[32], request[256];
     ssize_t received;
 
-    (void)state;
     assert_int_equal(bind(listener, (struct sockaddr *)&address, size), 0);
     assert_int_equal(listen(listener, 8), 0);
     assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &size), 0);
@@ -120,14 +104,12 @@ static void test_connection_is_reset_when_node_does_not_respond(void **state)
     close(listener);
 }
 
-int main(void)
+TEST(test_slow_lookups_delay_neither_other_names_nor_shutdown)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_client_connects_when_name_lookup_outlasts_connect_timeout),
-        TEST(test_client_uses_second_address_when_first_does_not_respond),
-        TEST(test_connection_is_reset_when_node_does_not_respond),
-        TEST(test_slow_lookups_delay_neither_other_names_nor_shutdown),
-    };
-    return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);
+    struct flotilla_client *client =
+        create_client("slow:1,slow:2,slow:3,slow:4,slow:5,slow:6,slow:7,slow:8,", "fast");
+
+    assert_int_equal(call(client, WAIT_MS), 0);
+    flotilla_client_destroy(client);
+    fake_resolver_release(8);
 }

@@ -1,9 +1,6 @@
 /* Tests how a connection handles invalid input and unresponsive nodes. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/core/base/state.h"
 #include "tests/unit/client/helper_network.h"
@@ -89,12 +86,11 @@ static size_t frame(unsigned char *out, uint16_t type, uint16_t flags, uint64_t 
     return FRAME_HEAD_SIZE + header + payload;
 }
 
-static void test_connection_is_closed_on_invalid_frame(void **state)
+TEST(test_connection_is_closed_on_invalid_frame)
 {
     unsigned char data[1000];
     char zeros[100] = {0};
 
-    (void)state;
     memset(data, 0xff, sizeof(data));
     inject(data, sizeof(data), "bad frame: too large");
     inject(zeros, sizeof(zeros), "bad frame");
@@ -104,14 +100,13 @@ static void test_connection_is_closed_on_invalid_frame(void **state)
     inject(data, frame(data, FRAME_ERROR, 0, 0, 5, 0), "malformed response");
 }
 
-static void test_client_logs_reason_from_error_frame(void **state)
+TEST(test_client_logs_reason_from_error_frame)
 {
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
     Flotilla__PingResponse error = FLOTILLA__PING_RESPONSE__INIT;
     struct broker_session session;
     struct broker broker;
 
-    (void)state;
     status.error = ERR_OVERLOADED;
     status.message = "too many connections here";
     broker_init(&broker, 1);
@@ -125,12 +120,11 @@ static void test_client_logs_reason_from_error_frame(void **state)
 
 /* Frames with random contents must not crash or block the client. This test is most useful under the
  * sanitizers. */
-static void test_client_still_produces_after_receiving_random_frames(void **state)
+TEST(test_client_still_produces_after_receiving_random_frames)
 {
     uint64_t random = 20240607;
     unsigned char data[300];
 
-    (void)state;
     for (int round = 0; round < 300; round++) {
         struct fixture *f = setup();
         for (int i = 0; i < 5; i++) {
@@ -150,11 +144,10 @@ static void test_client_still_produces_after_receiving_random_frames(void **stat
     }
 }
 
-static void test_idle_connection_is_not_pinged(void **state)
+TEST(test_idle_connection_is_not_pinged)
 {
     struct fixture *f = setup();
 
-    (void)state;
     unsigned connects = f->n.connects;
     network_run(&f->n, 20000 * MS);
     assert_int_equal(f->n.broker.pings, 0);
@@ -162,11 +155,10 @@ static void test_idle_connection_is_not_pinged(void **state)
     teardown(f);
 }
 
-static void test_connection_to_frozen_node_times_out(void **state)
+TEST(test_connection_to_frozen_node_times_out)
 {
     struct fixture *f = setup();
 
-    (void)state;
     f->n.frozen[1] = true;
     network_produce(&f->n, 0, 0);
     network_run(&f->n, 900 * MS);
@@ -179,12 +171,11 @@ static void test_connection_to_frozen_node_times_out(void **state)
     teardown(f);
 }
 
-static void test_connection_stays_open_after_keepalive(void **state)
+TEST(test_connection_stays_open_after_keepalive)
 {
     struct fixture *f = setup();
     unsigned char ping[FRAME_HEAD_SIZE];
 
-    (void)state;
     assert_true(network_inject(&f->n, ping, frame(ping, FRAME_PING, 0, 0, 0, 0)));
     network_run(&f->n, 10 * MS);
     assert_null(strstr(f->log.text, "unexpected"));
@@ -201,12 +192,11 @@ static int fail_once_with_later_code(struct broker *broker, uint32_t partition,
     return LATER_RETRIABLE_CODE;
 }
 
-static void test_client_tolerates_frames_flags_and_errors_of_later_version(void **state)
+TEST(test_client_tolerates_frames_flags_and_errors_of_later_version)
 {
     struct fixture *f = setup();
     unsigned char notice[FRAME_HEAD_SIZE + 10];
 
-    (void)state;
     assert_true(network_inject(&f->n, notice, frame(notice, 999, 0x8000, 0, 5, 5)));
     broker_on_produce(&f->n.broker, fail_once_with_later_code, NULL);
     assert_int_equal(network_produce(&f->n, 0, 0), 0);
@@ -218,11 +208,10 @@ static void test_client_tolerates_frames_flags_and_errors_of_later_version(void 
 }
 
 /* A client that was suspended must not conclude that its nodes are down. */
-static void test_connection_stays_open_after_client_is_suspended(void **state)
+TEST(test_connection_stays_open_after_client_is_suspended)
 {
     struct fixture *f = setup();
 
-    (void)state;
     f->n.latency_ns = 50 * MS;
     network_produce(&f->n, 0, 0);
     network_step(&f->n, f->n.now);
@@ -233,11 +222,10 @@ static void test_connection_stays_open_after_client_is_suspended(void **state)
     teardown(f);
 }
 
-static void test_reconnects_to_dead_nodes_are_rate_limited(void **state)
+TEST(test_reconnects_to_dead_nodes_are_rate_limited)
 {
     struct fixture *f = setup();
 
-    (void)state;
     network_kill_all(&f->n);
     network_produce(&f->n, 0, 0);
     network_run(&f->n, 1000 * MS);
@@ -261,9 +249,8 @@ static bool reaches_all_nodes(struct network *n)
 
 /* Each round replaces every node by one with the same address, until more nodes have existed than the client
  * has endpoints. */
-static void test_client_follows_cluster_whose_nodes_are_all_replaced(void **state)
+TEST(test_client_follows_cluster_whose_nodes_are_all_replaced)
 {
-    (void)state;
     struct fixture *f = setup();
 
     for (unsigned round = 0; round < NETWORK_CONNECTIONS; round++) {
@@ -277,9 +264,8 @@ static void test_client_follows_cluster_whose_nodes_are_all_replaced(void **stat
     teardown(f);
 }
 
-static void test_client_knows_2048_nodes_but_contacts_one_core_of_each_host(void **state)
+TEST(test_client_knows_2048_nodes_but_contacts_one_core_of_each_host)
 {
-    (void)state;
     struct fixture *f = setup();
     unsigned contacted = 0;
 
@@ -298,22 +284,4 @@ static void test_client_knows_2048_nodes_but_contacts_one_core_of_each_host(void
     }
     assert_in_range(contacted, 1, BROKER_NODES);
     teardown(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_connection_is_closed_on_invalid_frame),
-        cmocka_unit_test(test_client_logs_reason_from_error_frame),
-        cmocka_unit_test(test_client_still_produces_after_receiving_random_frames),
-        cmocka_unit_test(test_idle_connection_is_not_pinged),
-        cmocka_unit_test(test_client_knows_2048_nodes_but_contacts_one_core_of_each_host),
-        cmocka_unit_test(test_connection_to_frozen_node_times_out),
-        cmocka_unit_test(test_connection_stays_open_after_keepalive),
-        cmocka_unit_test(test_client_tolerates_frames_flags_and_errors_of_later_version),
-        cmocka_unit_test(test_connection_stays_open_after_client_is_suspended),
-        cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
-        cmocka_unit_test(test_client_follows_cluster_whose_nodes_are_all_replaced),
-    };
-    return cmocka_run_group_tests_name("client/connection", tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the core consumer against the model broker: start offsets, ordering, credit, leader changes and
  * re-created topics. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 #include <pthread.h>
@@ -14,12 +11,11 @@
 #include <string.h>
 #include <unistd.h>
 
-static void test_consumer_reads_every_partition_in_order(void **state)
+TEST(test_consumer_reads_every_partition_in_order)
 {
     static const char *const options[] = {"report.end", "true", NULL};
     struct consumer *c = consumer_start(3, options);
 
-    (void)state;
     for (int i = 0; i < 60; i++)
         consumer_append(c, (uint32_t)i % 3, 10);
     core_consumer_subscribe(c->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0);
@@ -61,13 +57,12 @@ static bool is_asleep(int thread)
 
 /* Records before the consumer's start offset count as processed, so setting that offset must wake a thread
  * that waits for them. */
-static void test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset(void **state)
+TEST(test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset)
 {
     struct consumer *c = consumer_start(1, NULL);
     struct waiting w = {.inbox = c->n.inbox};
     pthread_t thread;
 
-    (void)state;
     consumer_append(c, 0, 10);
     assert_int_equal(pthread_create(&thread, NULL, wait_for_ten, &w), 0);
     while (atomic_load(&w.thread) == 0 || !is_asleep(atomic_load(&w.thread)))
@@ -81,9 +76,8 @@ static void test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset
 
 /* The HELLO, metadata and SUBSCRIBE responses and every push contain fields that this client does not
  * know. */
-static void test_consumer_ignores_unknown_fields_from_newer_node(void **state)
+TEST(test_consumer_ignores_unknown_fields_from_newer_node)
 {
-    (void)state;
     static const char *const options[] = {"report.end", "true", NULL};
     struct consumer *c = consumer_start(1, options);
     c->n.broker.is_newer = true;
@@ -95,9 +89,8 @@ static void test_consumer_ignores_unknown_fields_from_newer_node(void **state)
 }
 
 /* A long-lived client may create a new consumer for each job. */
-static void test_consumer_reads_records_after_client_has_created_5000_consumers(void **state)
+TEST(test_consumer_reads_records_after_client_has_created_5000_consumers)
 {
-    (void)state;
     struct consumer *c = consumer_start(1, NULL);
     for (int i = 0; i < 5000; i++) {
         network_close_consumer(&c->n);
@@ -109,11 +102,10 @@ static void test_consumer_reads_records_after_client_has_created_5000_consumers(
     consumer_stop(c);
 }
 
-static void test_consumer_starting_in_mid_batch_skips_earlier_records(void **state)
+TEST(test_consumer_starting_in_mid_batch_skips_earlier_records)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 0, 10);
     c->next[0] = 13;
@@ -123,11 +115,10 @@ static void test_consumer_starting_in_mid_batch_skips_earlier_records(void **sta
     consumer_stop(c);
 }
 
-static void test_consumer_starting_at_end_reads_only_new_records(void **state)
+TEST(test_consumer_starting_at_end_reads_only_new_records)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     c->next[0] = 10;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_END, 0);
@@ -143,11 +134,10 @@ static bool has_list_offset_request(struct network *n, void *data)
     return n->broker.list_offset_requests > 0;
 }
 
-static void test_consumer_starting_at_future_time_misses_no_new_record(void **state)
+TEST(test_consumer_starting_at_future_time_misses_no_new_record)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     c->next[0] = 10;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_TIME, 5000);
@@ -159,12 +149,11 @@ static void test_consumer_starting_at_future_time_misses_no_new_record(void **st
 }
 
 /* The node may push at most prefetch.bytes beyond the batches that the application has released. */
-static void test_consumer_grants_credit_only_for_released_batches(void **state)
+TEST(test_consumer_grants_credit_only_for_released_batches)
 {
     static const char *const options[] = {"prefetch.bytes", "64k", NULL};
     struct consumer *c = consumer_start(1, options);
 
-    (void)state;
     for (int i = 0; i < 400; i++)
         broker_append(&c->n.broker, 0, i, 1, 1000);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
@@ -186,11 +175,10 @@ static void test_consumer_grants_credit_only_for_released_batches(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_resumes_at_its_position_after_leader_change(void **state)
+TEST(test_consumer_resumes_at_its_position_after_leader_change)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 100);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 100);
@@ -209,12 +197,11 @@ static void test_consumer_resumes_at_its_position_after_leader_change(void **sta
     consumer_stop(c);
 }
 
-static void test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unavailable(void **state)
+TEST(test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unavailable)
 {
     struct consumer *c = consumer_start(1, NULL);
     struct broker *b = &c->n.broker;
 
-    (void)state;
     consumer_append(c, 0, 100);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 100);
@@ -230,12 +217,11 @@ static void test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unava
     consumer_stop(c);
 }
 
-static void test_consumer_applies_reset_policy_when_offset_is_out_of_range(void **state)
+TEST(test_consumer_applies_reset_policy_when_offset_is_out_of_range)
 {
     static const char *const options[] = {"offset.reset", "error", NULL};
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, 50);
     consumer_await(c, &c->count, 10); /* The default policy is earliest. */
@@ -260,11 +246,10 @@ static bool has_subscribe_request(struct network *n, void *data)
 
 /* A leader with a full disk deletes records early, and its successor may still have them. The consumer's
  * position must not move backwards because of that. */
-static void test_consumer_does_not_rewind_when_log_start_decreases(void **state)
+TEST(test_consumer_does_not_rewind_when_log_start_decreases)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         consumer_append(c, 0, 10);
     c->n.broker.partitions[0].start_offset = 20;
@@ -307,20 +292,18 @@ static void read_recreated_topic(enum flotilla_start start)
     consumer_stop(c);
 }
 
-static void test_consumer_restarts_at_beginning_when_topic_is_recreated(void **state)
+TEST(test_consumer_restarts_at_beginning_when_topic_is_recreated)
 {
-    (void)state;
     read_recreated_topic(FLOTILLA_START_COMMITTED);
     read_recreated_topic(FLOTILLA_START_BEGINNING);
 }
 
 /* Only one error may be reported, even though a LIST_OFFSET call to the frozen leader is still in flight. */
-static void test_consumer_reports_one_error_when_topic_is_deleted(void **state)
+TEST(test_consumer_reports_one_error_when_topic_is_deleted)
 {
     static const char *const options[] = {"request.timeout.ms", "2500", "metadata.refresh.ms", "100", NULL};
     struct consumer *c = consumer_start(1, options);
 
-    (void)state;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_END, 0);
     network_run(&c->n, 100 * MS);
     c->n.frozen[1] = true;
@@ -335,11 +318,10 @@ static void test_consumer_reports_one_error_when_topic_is_deleted(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_reports_error_for_unknown_topic_or_partition(void **state)
+TEST(test_consumer_reports_error_for_unknown_topic_or_partition)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     core_consumer_subscribe(c->n.consumer, "nowhere", FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->errors, 1);
     assert_int_equal(c->last_error, ERR_UNKNOWN_TOPIC);
@@ -349,11 +331,10 @@ static void test_consumer_reports_error_for_unknown_topic_or_partition(void **st
     consumer_stop(c);
 }
 
-static void test_consumer_retries_when_leader_does_not_know_new_topic_yet(void **state)
+TEST(test_consumer_retries_when_leader_does_not_know_new_topic_yet)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_OFFSET, 0);
     consumer_await(c, &c->count, 10);
@@ -369,11 +350,10 @@ static void test_consumer_retries_when_leader_does_not_know_new_topic_yet(void *
 }
 
 /* A node that has just restarted or is isolated may report an outdated partition count. */
-static void test_consumer_waits_for_partition_missing_from_outdated_metadata(void **state)
+TEST(test_consumer_waits_for_partition_missing_from_outdated_metadata)
 {
     struct consumer *c = consumer_start(3, NULL);
 
-    (void)state;
     consumer_append(c, 2, 10);
     c->n.broker.partition_count = 1;
     core_consumer_subscribe(c->n.consumer, "orders", 2, FLOTILLA_START_BEGINNING, 0);
@@ -384,11 +364,10 @@ static void test_consumer_waits_for_partition_missing_from_outdated_metadata(voi
     consumer_stop(c);
 }
 
-static void test_consumer_reports_error_instead_of_records_for_corrupt_batch(void **state)
+TEST(test_consumer_reports_error_instead_of_records_for_corrupt_batch)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 0, 10);
     c->n.broker.partitions[0].batches[1].bytes.data[80] ^= 1;
@@ -399,11 +378,10 @@ static void test_consumer_reports_error_instead_of_records_for_corrupt_batch(voi
     consumer_stop(c);
 }
 
-static void test_seek_drops_prefetched_batches(void **state)
+TEST(test_seek_drops_prefetched_batches)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     for (int i = 0; i < 10; i++)
         consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
@@ -436,11 +414,10 @@ static unsigned active_subscriptions(const struct network *n)
     return count;
 }
 
-static void test_rapid_seeks_leave_only_one_subscription(void **state)
+TEST(test_rapid_seeks_leave_only_one_subscription)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 10);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     network_run(&c->n, 100 * MS);
@@ -454,13 +431,12 @@ static void test_rapid_seeks_leave_only_one_subscription(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_with_one_connection_left_opens_another(void **state)
+TEST(test_consumer_with_one_connection_left_opens_another)
 {
     static const char *const options[] = {"metadata.refresh.ms", "60000", NULL};
     struct consumer *c = consumer_start(1, options);
     unsigned ready = 0;
 
-    (void)state;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_END, 0);
     network_run(&c->n, 1000 * MS);
     network_cut(&c->n, 2);
@@ -490,40 +466,10 @@ static void consume_across_restore(const char *reset, int64_t lost_from, bool fa
     consumer_stop(c);
 }
 
-static void test_consumer_that_has_read_lost_records_fails_only_without_reset(void **state)
+TEST(test_consumer_that_has_read_lost_records_fails_only_without_reset)
 {
-    (void)state;
     consume_across_restore("error", 19, true);
     consume_across_restore("error", 20, false);
     consume_across_restore("earliest", 19, false);
     consume_across_restore("latest", 19, false);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rapid_seeks_leave_only_one_subscription),
-        cmocka_unit_test(test_consumer_with_one_connection_left_opens_another),
-        cmocka_unit_test(test_consumer_reads_every_partition_in_order),
-        cmocka_unit_test(test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset),
-        cmocka_unit_test(test_consumer_ignores_unknown_fields_from_newer_node),
-        cmocka_unit_test(test_consumer_reads_records_after_client_has_created_5000_consumers),
-        cmocka_unit_test(test_consumer_starting_in_mid_batch_skips_earlier_records),
-        cmocka_unit_test(test_consumer_starting_at_end_reads_only_new_records),
-        cmocka_unit_test(test_consumer_starting_at_future_time_misses_no_new_record),
-        cmocka_unit_test(test_consumer_grants_credit_only_for_released_batches),
-        cmocka_unit_test(test_consumer_resumes_at_its_position_after_leader_change),
-        cmocka_unit_test(test_consumer_backs_off_and_keeps_its_position_while_bucket_is_unavailable),
-        cmocka_unit_test(test_consumer_applies_reset_policy_when_offset_is_out_of_range),
-        cmocka_unit_test(test_consumer_does_not_rewind_when_log_start_decreases),
-        cmocka_unit_test(test_consumer_restarts_at_beginning_when_topic_is_recreated),
-        cmocka_unit_test(test_consumer_reports_one_error_when_topic_is_deleted),
-        cmocka_unit_test(test_consumer_reports_error_for_unknown_topic_or_partition),
-        cmocka_unit_test(test_consumer_retries_when_leader_does_not_know_new_topic_yet),
-        cmocka_unit_test(test_consumer_waits_for_partition_missing_from_outdated_metadata),
-        cmocka_unit_test(test_consumer_reports_error_instead_of_records_for_corrupt_batch),
-        cmocka_unit_test(test_seek_drops_prefetched_batches),
-        cmocka_unit_test(test_consumer_that_has_read_lost_records_fails_only_without_reset),
-    };
-    return cmocka_run_group_tests_name("client/consumer", tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests that a denial reaches the application promptly, causes few retries, and ends when the right is
  * granted. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 #include "tests/unit/client/helper_producer.h"
@@ -39,11 +36,10 @@ static uint64_t requests_sent(const struct network *n)
 
 /* ---- producers ---- */
 
-static void test_denied_batches_fail_without_breaking_sequence(void **state)
+TEST(test_denied_batches_fail_without_breaking_sequence)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 20);
     deny(&p->n, TYPE(PRODUCE), ERR_TOPIC_DENIED);
@@ -60,11 +56,10 @@ static void test_denied_batches_fail_without_breaking_sequence(void **state)
     producer_stop(p);
 }
 
-static void test_producer_recovers_after_denied_producer_id(void **state)
+TEST(test_producer_recovers_after_denied_producer_id)
 {
     struct producer *p = producer_create(1, NULL);
 
-    (void)state;
     deny(&p->n, TYPE(INIT_PRODUCER), ERR_CLUSTER_DENIED);
     producer_open(p);
     for (int i = 0; i < 100; i++) {
@@ -81,11 +76,10 @@ static void test_producer_recovers_after_denied_producer_id(void **state)
     producer_stop(p);
 }
 
-static void test_produce_fails_until_topic_may_be_described(void **state)
+TEST(test_produce_fails_until_topic_may_be_described)
 {
     struct producer *p = producer_create(1, NULL);
 
-    (void)state;
     deny(&p->n, TYPE(METADATA), ERR_TOPIC_DENIED);
     producer_open(p);
     assert_int_equal(network_produce(&p->n, 0, 0), ERR_TOPIC_DENIED);
@@ -132,7 +126,7 @@ static void check_denied(struct consumer *c, int error, uint64_t per_second)
     assert_in_range(requests_sent(&c->n) - before, 1, DENIED_SECONDS * per_second);
 }
 
-static void test_subscription_starts_after_each_kind_of_denial(void **state)
+TEST(test_subscription_starts_after_each_kind_of_denial)
 {
     static const struct {
         uint64_t types;
@@ -146,7 +140,6 @@ static void test_subscription_starts_after_each_kind_of_denial(void **state)
         {TYPE(SUBSCRIBE), ERR_TOPIC_DENIED, 0},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct consumer *c = consumer_start(1, in_a_group);
         deny(&c->n, cases[i].types, cases[i].error);
@@ -160,11 +153,10 @@ static void test_subscription_starts_after_each_kind_of_denial(void **state)
     }
 }
 
-static void test_stream_resumes_at_its_position_after_revocation(void **state)
+TEST(test_stream_resumes_at_its_position_after_revocation)
 {
     struct consumer *c = consumer_start(1, NULL);
 
-    (void)state;
     consumer_append(c, 0, 5);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 5);
@@ -180,11 +172,10 @@ static void test_stream_resumes_at_its_position_after_revocation(void **state)
     consumer_stop(c);
 }
 
-static void test_denied_automatic_commit_is_reported_once_and_repeated(void **state)
+TEST(test_denied_automatic_commit_is_reported_once_and_repeated)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
-    (void)state;
     consumer_append(c, 0, 5);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     consumer_await(c, &c->count, 5);
@@ -201,11 +192,10 @@ static void test_denied_automatic_commit_is_reported_once_and_repeated(void **st
     consumer_stop(c);
 }
 
-static void test_batch_is_delivered_again_after_denied_at_most_once_commit(void **state)
+TEST(test_batch_is_delivered_again_after_denied_at_most_once_commit)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
-    (void)state;
     consumer_append(c, 0, 5);
     consumer_append(c, 0, 5);
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
@@ -233,11 +223,10 @@ static struct consumer *join(void)
     return c;
 }
 
-static void test_member_joins_once_group_is_granted(void **state)
+TEST(test_member_joins_once_group_is_granted)
 {
     struct consumer *c = join();
 
-    (void)state;
     deny(&c->n, TYPE(JOIN_GROUP), ERR_GROUP_DENIED);
     check_denied(c, ERR_GROUP_DENIED, 1);
     grant(&c->n);
@@ -245,12 +234,11 @@ static void test_member_joins_once_group_is_granted(void **state)
     consumer_stop(c);
 }
 
-static void test_member_loses_partitions_when_group_is_revoked(void **state)
+TEST(test_member_loses_partitions_when_group_is_revoked)
 {
     struct consumer *c = join();
     struct broker_member *member = &c->n.broker.members[0];
 
-    (void)state;
     run(c, 20);
     broker_member_push(&c->n.broker, member, 1);
     run(c, 20);
@@ -264,11 +252,10 @@ static void test_member_loses_partitions_when_group_is_revoked(void **state)
     consumer_stop(c);
 }
 
-static void test_member_reports_denied_topic_in_new_assignment(void **state)
+TEST(test_member_reports_denied_topic_in_new_assignment)
 {
     struct consumer *c = join();
 
-    (void)state;
     run(c, 20);
     deny(&c->n, TYPE(METADATA) | TYPE(SUBSCRIBE), ERR_TOPIC_DENIED);
     run(c, 31000);
@@ -278,21 +265,4 @@ static void test_member_reports_denied_topic_in_new_assignment(void **state)
     consumer_append(c, 0, 5);
     consumer_await(c, &c->count, 5);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_denied_batches_fail_without_breaking_sequence),
-        cmocka_unit_test(test_producer_recovers_after_denied_producer_id),
-        cmocka_unit_test(test_produce_fails_until_topic_may_be_described),
-        cmocka_unit_test(test_subscription_starts_after_each_kind_of_denial),
-        cmocka_unit_test(test_stream_resumes_at_its_position_after_revocation),
-        cmocka_unit_test(test_denied_automatic_commit_is_reported_once_and_repeated),
-        cmocka_unit_test(test_batch_is_delivered_again_after_denied_at_most_once_commit),
-        cmocka_unit_test(test_member_joins_once_group_is_granted),
-        cmocka_unit_test(test_member_loses_partitions_when_group_is_revoked),
-        cmocka_unit_test(test_member_reports_denied_topic_in_new_assignment),
-    };
-    return cmocka_run_group_tests_name("client/denials", tests, NULL, NULL);
 }

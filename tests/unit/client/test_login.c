@@ -1,9 +1,6 @@
 /* Tests logins, their renewal, and how operations fail and recover when nodes reject the client. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 #include "tests/unit/client/helper_producer.h"
@@ -91,7 +88,7 @@ static void check_rejected(struct network *n, int status, const char *text)
     network_close(n);
 }
 
-static void test_login_succeeds_with_each_mechanism(void **state)
+TEST(test_login_succeeds_with_each_mechanism)
 {
     static const char *const cases[][9] = {
         {"sasl.user", "alice", "sasl.password", "right"},
@@ -100,7 +97,6 @@ static void test_login_succeeds_with_each_mechanism(void **state)
         {"sasl.token.file", "f"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct network *n = secure_network(cases[i]);
         assert_int_equal(ping(n, 0).status, 0);
@@ -109,9 +105,8 @@ static void test_login_succeeds_with_each_mechanism(void **state)
     }
 }
 
-static void test_call_fails_immediately_with_wrong_or_missing_credentials(void **state)
+TEST(test_call_fails_immediately_with_wrong_or_missing_credentials)
 {
-    (void)state;
     struct network *n = secure_network(with_password);
     n->secret_file = "wrong-secret";
     check_rejected(n, ERR_AUTHENTICATION_FAILED, "user alice with SCRAM-SHA-256");
@@ -131,9 +126,8 @@ static void test_call_fails_immediately_with_wrong_or_missing_credentials(void *
 }
 
 /* Lesson: a client that accepts "success" without the server's signature logs in to any impostor. */
-static void test_login_fails_without_valid_server_signature(void **state)
+TEST(test_login_fails_without_valid_server_signature)
 {
-    (void)state;
     for (enum broker_forgery f = FORGE_SIGNATURE; f <= FORGE_EARLY_SUCCESS; f++) {
         struct network *n = secure_network(with_password);
         n->broker.access.forgery = f;
@@ -144,30 +138,27 @@ static void test_login_fails_without_valid_server_signature(void **state)
 
 /* Lesson: a client that skips the login when the server offers none can be downgraded by anyone in between.
  */
-static void test_client_with_credentials_rejects_node_without_access_control(void **state)
+TEST(test_client_with_credentials_rejects_node_without_access_control)
 {
     struct network *n = secure_network(with_password);
 
-    (void)state;
     n->broker.access.secret = NULL;
     check_rejected(n, ERR_SECURITY_DISABLED, "access-control is off");
 }
 
-static void test_anonymous_client_works_while_login_is_optional(void **state)
+TEST(test_anonymous_client_works_while_login_is_optional)
 {
     struct network *n = secure_network(NULL);
 
-    (void)state;
     n->broker.access.is_optional = true;
     assert_int_equal(ping(n, 0).status, 0);
     network_close(n);
 }
 
-static void test_token_is_not_sent_to_other_host_without_tls(void **state)
+TEST(test_token_is_not_sent_to_other_host_without_tls)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     core_add_bootstrap(n->core, "192.0.2.1", BROKER_BASE_PORT + 2);
     assert_int_equal(ping(n, 0).status, 0);
     network_run(n, 100 * MS);
@@ -177,20 +168,18 @@ static void test_token_is_not_sent_to_other_host_without_tls(void **state)
     network_close(n);
 }
 
-static void test_call_fails_immediately_after_tls_alert(void **state)
+TEST(test_call_fails_immediately_after_tls_alert)
 {
     struct network *n = secure_network(NULL);
 
-    (void)state;
     n->broker.access.requires_tls = true;
     check_rejected(n, ERR_TLS, "this port requires TLS");
 }
 
-static void test_rejected_client_reconnects_rarely_and_recovers(void **state)
+TEST(test_rejected_client_reconnects_rarely_and_recovers)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->secret_file = "expired";
     for (int i = 0; i < 3000; i++) {
         assert_int_equal(ping(n, 0).status, ERR_AUTHENTICATION_FAILED);
@@ -203,11 +192,10 @@ static void test_rejected_client_reconnects_rarely_and_recovers(void **state)
     network_close(n);
 }
 
-static void test_login_is_retried_while_nodes_are_not_ready(void **state)
+TEST(test_login_is_retried_while_nodes_are_not_ready)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     for (int node = 1; node <= BROKER_NODES; node++)
         n->broker.access.login_error[node] = ERR_NOT_READY;
     struct result r = ping(n, 0);
@@ -221,11 +209,10 @@ static void test_login_is_retried_while_nodes_are_not_ready(void **state)
     network_close(n);
 }
 
-static void test_timeout_names_the_running_node_if_the_others_are_down(void **state)
+TEST(test_timeout_names_the_running_node_if_the_others_are_down)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->broker.access.login_error[1] = ERR_NOT_READY;
     for (uint32_t node = 2; node <= BROKER_NODES; node++)
         network_kill(n, node);
@@ -235,11 +222,10 @@ static void test_timeout_names_the_running_node_if_the_others_are_down(void **st
     network_close(n);
 }
 
-static void test_timeout_during_login_reports_that_the_node_responds(void **state)
+TEST(test_timeout_during_login_reports_that_the_node_responds)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->broker.access.delays_logins = true;
     assert_int_equal(ping(n, 0).status, ERR_NOT_READY);
     for (uint32_t node = 1; node <= BROKER_NODES; node++)
@@ -248,11 +234,10 @@ static void test_timeout_during_login_reports_that_the_node_responds(void **stat
     network_close(n);
 }
 
-static void test_misconfigured_node_fails_only_calls_that_need_it(void **state)
+TEST(test_misconfigured_node_fails_only_calls_that_need_it)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->broker.access.login_error[1] = ERR_AUTHENTICATION_FAILED;
     n->broker.access.is_off[2] = true;
     assert_int_equal(ping(n, 0).status, 0);
@@ -263,11 +248,10 @@ static void test_misconfigured_node_fails_only_calls_that_need_it(void **state)
     network_close(n);
 }
 
-static void test_call_waits_for_restarting_nodes_despite_misconfigured_node(void **state)
+TEST(test_call_waits_for_restarting_nodes_despite_misconfigured_node)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->broker.access.is_off[1] = true;
     assert_int_equal(ping(n, 0).status, 0);
     network_kill(n, 2);
@@ -279,11 +263,10 @@ static void test_call_waits_for_restarting_nodes_despite_misconfigured_node(void
     network_close(n);
 }
 
-static void test_wrong_password_is_reported_while_other_nodes_are_down(void **state)
+TEST(test_wrong_password_is_reported_while_other_nodes_are_down)
 {
     struct network *n = secure_network(with_password);
 
-    (void)state;
     n->secret_file = "wrong-secret";
     n->down[2] = n->down[3] = true;
     struct result r = ping(n, 0);
@@ -292,12 +275,11 @@ static void test_wrong_password_is_reported_while_other_nodes_are_down(void **st
     network_close(n);
 }
 
-static void test_renewal_keeps_connection_and_subscription(void **state)
+TEST(test_renewal_keeps_connection_and_subscription)
 {
     struct consumer *c = consumer_start(1, with_password);
     struct broker_access *access = &c->n.broker.access;
 
-    (void)state;
     secure(&c->n);
     access->lifetime_ms = 1000;
     core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
@@ -314,11 +296,10 @@ static void test_renewal_keeps_connection_and_subscription(void **state)
     consumer_stop(c);
 }
 
-static void test_renewal_waits_for_token_file_and_uses_new_token(void **state)
+TEST(test_renewal_waits_for_token_file_and_uses_new_token)
 {
     struct network *n = secure_network(with_token);
 
-    (void)state;
     n->broker.access.lifetime_ms = 10000;
     assert_int_equal(ping(n, 0).status, 0);
     n->secret_file = NULL;
@@ -336,12 +317,11 @@ static int provide_token(void *data, char *token, size_t size)
     return data != NULL ? snprintf(token, size, "%s", (const char *)data) : -1;
 }
 
-static void test_login_uses_token_from_callback(void **state)
+TEST(test_login_uses_token_from_callback)
 {
     struct client_security security = {.mechanism = MECHANISM_OAUTHBEARER, .token_cb = provide_token};
     struct network *n = secure_network(NULL);
 
-    (void)state;
     core_set_security(n->core, &security);
     check_rejected(n, ERR_AUTHENTICATION_FAILED, "callback provided no token");
     n = secure_network(NULL);
@@ -359,11 +339,10 @@ static void change_secret(struct network *n, const char *secret)
     network_run(n, 10 * MS);
 }
 
-static void test_producer_reports_rejection_and_recovers(void **state)
+TEST(test_producer_reports_rejection_and_recovers)
 {
     struct producer *p = producer_create(1, with_token);
 
-    (void)state;
     secure(&p->n);
     producer_open(p);
     producer_send(p, 0);
@@ -380,11 +359,10 @@ static void test_producer_reports_rejection_and_recovers(void **state)
     producer_stop(p);
 }
 
-static void test_consumer_reports_rejection_once_and_recovers(void **state)
+TEST(test_consumer_reports_rejection_once_and_recovers)
 {
     struct consumer *c = consumer_start(1, with_token);
 
-    (void)state;
     secure(&c->n);
     c->n.secret_file = "expired";
     consumer_append(c, 0, 1);
@@ -403,12 +381,11 @@ static void test_consumer_reports_rejection_once_and_recovers(void **state)
     consumer_stop(c);
 }
 
-static void test_member_reports_rejection_and_joins_later(void **state)
+TEST(test_member_reports_rejection_and_joins_later)
 {
     static const char *const topics[] = {"orders"};
     struct consumer *c = consumer_start(1, with_password);
 
-    (void)state;
     secure(&c->n);
     c->n.secret_file = "wrong-secret";
     core_consumer_join(c->n.consumer, &(struct core_join){.topics = topics, .topic_count = 1});
@@ -418,31 +395,4 @@ static void test_member_reports_rejection_and_joins_later(void **state)
     network_run(&c->n, 1500 * MS);
     assert_int_equal(c->n.broker.member_count, 1);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_login_succeeds_with_each_mechanism),
-        cmocka_unit_test(test_call_fails_immediately_with_wrong_or_missing_credentials),
-        cmocka_unit_test(test_login_fails_without_valid_server_signature),
-        cmocka_unit_test(test_client_with_credentials_rejects_node_without_access_control),
-        cmocka_unit_test(test_anonymous_client_works_while_login_is_optional),
-        cmocka_unit_test(test_token_is_not_sent_to_other_host_without_tls),
-        cmocka_unit_test(test_call_fails_immediately_after_tls_alert),
-        cmocka_unit_test(test_rejected_client_reconnects_rarely_and_recovers),
-        cmocka_unit_test(test_login_is_retried_while_nodes_are_not_ready),
-        cmocka_unit_test(test_timeout_names_the_running_node_if_the_others_are_down),
-        cmocka_unit_test(test_timeout_during_login_reports_that_the_node_responds),
-        cmocka_unit_test(test_misconfigured_node_fails_only_calls_that_need_it),
-        cmocka_unit_test(test_call_waits_for_restarting_nodes_despite_misconfigured_node),
-        cmocka_unit_test(test_wrong_password_is_reported_while_other_nodes_are_down),
-        cmocka_unit_test(test_renewal_keeps_connection_and_subscription),
-        cmocka_unit_test(test_renewal_waits_for_token_file_and_uses_new_token),
-        cmocka_unit_test(test_login_uses_token_from_callback),
-        cmocka_unit_test(test_producer_reports_rejection_and_recovers),
-        cmocka_unit_test(test_consumer_reports_rejection_once_and_recovers),
-        cmocka_unit_test(test_member_reports_rejection_and_joins_later),
-    };
-    return cmocka_run_group_tests_name("client/login", tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests when a group member acquires, keeps and releases partitions. Each test controls the coordinator's
  * assignments. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 
@@ -78,11 +75,10 @@ static uint32_t owned(struct consumer *c)
     return bits;
 }
 
-static void test_member_reads_only_assigned_partitions(void **state)
+TEST(test_member_reads_only_assigned_partitions)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     for (uint32_t i = 0; i < PARTITIONS; i++)
         consumer_append(c, i, 10);
     c->n.broker.partitions[2].committed[1] = 7;
@@ -107,11 +103,10 @@ static void test_member_reads_only_assigned_partitions(void **state)
 
 /* A revoked partition moves only after the application has released its batch. The other partitions are not
  * interrupted. */
-static void test_member_releases_revoked_partition_after_commit(void **state)
+TEST(test_member_releases_revoked_partition_after_commit)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     for (uint32_t i = 0; i < PARTITIONS; i++)
         consumer_append(c, i, 10);
     run(c, 20);
@@ -140,13 +135,12 @@ static void test_member_releases_revoked_partition_after_commit(void **state)
 
 /* An application may release a batch, then commit, then poll. The partition must not move before that poll,
  * even without a rebalance callback. */
-static void test_member_keeps_revoked_partition_until_next_poll_with_manual_commits(void **state)
+TEST(test_member_keeps_revoked_partition_until_next_poll_with_manual_commits)
 {
     static const char *const options[] = {"group", "g1", "commit.interval.ms", "0", NULL};
     struct consumer *c = join(options, false);
     struct core_commit commit = {.timeout_ns = 1000 * MS};
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
@@ -167,11 +161,10 @@ static void test_member_keeps_revoked_partition_until_next_poll_with_manual_comm
 
 /* Reassignment must clear the pause. The application does not track partitions that it has lost, so it would
  * never resume them. */
-static void test_member_resumes_paused_partition_when_it_is_reassigned(void **state)
+TEST(test_member_resumes_paused_partition_when_it_is_reassigned)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     run(c, 20);
     assign(c, 0x3);
     run(c, 20);
@@ -190,11 +183,10 @@ static void test_member_resumes_paused_partition_when_it_is_reassigned(void **st
 
 /* While one thread runs the rebalance callback, no other thread may get a batch, because the callback may
  * seek. */
-static void test_poll_returns_no_batch_during_rebalance_callback(void **state)
+TEST(test_poll_returns_no_batch_during_rebalance_callback)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assign(c, 0x1);
@@ -210,11 +202,10 @@ static void test_poll_returns_no_batch_during_rebalance_callback(void **state)
 
 /* A reassigned partition starts at the offset that its other owner committed. The member must use neither its
  * own old position nor an earlier FETCH_OFFSETS response. */
-static void test_member_starts_reassigned_partition_at_latest_committed_offset(void **state)
+TEST(test_member_starts_reassigned_partition_at_latest_committed_offset)
 {
     struct consumer *c = join(default_options, false);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 1, 10);
     run(c, 20);
@@ -241,11 +232,10 @@ static void test_member_starts_reassigned_partition_at_latest_committed_offset(v
 
 /* The old coordinator's FETCH_OFFSETS response arrives after the new coordinator has assigned another
  * partition. */
-static void test_member_ignores_offsets_fetched_before_assignment(void **state)
+TEST(test_member_ignores_offsets_fetched_before_assignment)
 {
     struct consumer *c = join(default_options, false);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 1, 20);
     run(c, 20);
@@ -271,11 +261,10 @@ static void test_member_ignores_offsets_fetched_before_assignment(void **state)
     consumer_stop(c);
 }
 
-static void test_member_rejoins_without_rebalance_after_losing_connection(void **state)
+TEST(test_member_rejoins_without_rebalance_after_losing_connection)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     run(c, 20);
     assign(c, 0xf);
     run(c, 20);
@@ -293,11 +282,10 @@ static void test_member_rejoins_without_rebalance_after_losing_connection(void *
     consumer_stop(c);
 }
 
-static void test_member_rejoins_without_rebalance_after_coordinator_change(void **state)
+TEST(test_member_rejoins_without_rebalance_after_coordinator_change)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     run(c, 20);
     assign(c, 0x3);
     run(c, 20);
@@ -325,12 +313,11 @@ static void test_member_rejoins_without_rebalance_after_coordinator_change(void 
     consumer_stop(c);
 }
 
-static void test_fenced_member_loses_partitions_and_rejoins(void **state)
+TEST(test_fenced_member_loses_partitions_and_rejoins)
 {
     struct consumer *c = join(default_options, true);
     struct core_commit commit = {.timeout_ns = 1000 * MS};
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
@@ -388,21 +375,19 @@ static void lose_while_committing(unsigned outage_ms, bool is_restored)
     consumer_stop(c);
 }
 
-static void test_commit_from_earlier_membership_does_not_rewind_offset(void **state)
+TEST(test_commit_from_earlier_membership_does_not_rewind_offset)
 {
-    (void)state;
     for (unsigned outage_ms = 20; outage_ms < 420; outage_ms += 10) {
         lose_while_committing(outage_ms, false);
         lose_while_committing(outage_ms, true);
     }
 }
 
-static void test_fenced_static_member_does_not_rejoin(void **state)
+TEST(test_fenced_static_member_does_not_rejoin)
 {
     static const char *const options[] = {"group", "g1", "group.instance.id", "till-7", NULL};
     struct consumer *c = join(options, false);
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assert_string_equal(member(c)->instance_id, "till-7");
@@ -417,12 +402,11 @@ static void test_fenced_static_member_does_not_rejoin(void **state)
     consumer_stop(c);
 }
 
-static void test_member_leaves_when_polling_stops_and_rejoins_on_next_poll(void **state)
+TEST(test_member_leaves_when_polling_stops_and_rejoins_on_next_poll)
 {
     static const char *const options[] = {"group", "g1", "max.poll.interval.ms", "500", NULL};
     struct consumer *c = join(options, true);
 
-    (void)state;
     run(c, 20);
     assign(c, 0x1);
     run(c, 1500); /* The application polls during this time. */
@@ -440,13 +424,12 @@ static void test_member_leaves_when_polling_stops_and_rejoins_on_next_poll(void 
     consumer_stop(c);
 }
 
-static void test_static_member_does_not_displace_successor_after_polling_stopped(void **state)
+TEST(test_static_member_does_not_displace_successor_after_polling_stopped)
 {
     static const char *const options[] = {
         "group", "g1", "group.instance.id", "till-7", "max.poll.interval.ms", "500", NULL};
     struct consumer *c = join(options, false);
 
-    (void)state;
     run(c, 20);
     assign(c, 0x1);
     run(c, 20);
@@ -465,13 +448,12 @@ static void on_left(void *data, int status, const char *message)
     *(int *)data = status;
 }
 
-static void test_member_commits_and_notifies_coordinator_when_it_leaves(void **state)
+TEST(test_member_commits_and_notifies_coordinator_when_it_leaves)
 {
     struct consumer *c = join(default_options, false);
     int status = 1;
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &status};
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 1, 10);
     run(c, 20);
@@ -492,7 +474,7 @@ static void test_member_commits_and_notifies_coordinator_when_it_leaves(void **s
 }
 
 /* The partitions of the previous membership may belong to another member by now. */
-static void test_member_owns_no_partitions_when_it_rejoins_after_leaving(void **state)
+TEST(test_member_owns_no_partitions_when_it_rejoins_after_leaving)
 {
     static const char *const topics[] = {"orders"};
     struct core_join again = {.topics = topics, .topic_count = 1, .queues_rebalances = true};
@@ -501,7 +483,6 @@ static void test_member_owns_no_partitions_when_it_rejoins_after_leaving(void **
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &status};
     struct core_commit commit = {.timeout_ns = 1000 * MS};
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assign(c, 0x1);
@@ -527,13 +508,12 @@ static void test_member_owns_no_partitions_when_it_rejoins_after_leaving(void **
 
 /* Two threads may call leave, or one may leave while another destroys the consumer. Both calls must
  * complete. */
-static void test_two_concurrent_leave_calls_both_complete(void **state)
+TEST(test_two_concurrent_leave_calls_both_complete)
 {
     struct consumer *c = join(default_options, false);
     int first = 1, second = 1;
     struct core_leave leave = {.timeout_ns = 1000 * MS, .cb = on_left, .data = &first};
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assign(c, 0x1);
@@ -549,11 +529,10 @@ static void test_two_concurrent_leave_calls_both_complete(void **state)
 
 /* An unreachable coordinator may have reassigned the partitions, so the member must drop them when its
  * session expires. */
-static void test_member_loses_partitions_after_session_timeout_without_coordinator(void **state)
+TEST(test_member_loses_partitions_after_session_timeout_without_coordinator)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     run(c, 20);
     assign(c, 0x3);
     run(c, 20);
@@ -572,11 +551,10 @@ static void test_member_loses_partitions_after_session_timeout_without_coordinat
 }
 
 /* Such an assignment follows an abandoned join, and the member has no lease for it. */
-static void test_member_ignores_assignment_before_response_to_its_join(void **state)
+TEST(test_member_ignores_assignment_before_response_to_its_join)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     run(c, 20);
     c->n.broker.omits_join_responses = true;
     broker_member_fence(&c->n.broker, member(c), ERR_FENCED_MEMBER);
@@ -589,12 +567,11 @@ static void test_member_ignores_assignment_before_response_to_its_join(void **st
     consumer_stop(c);
 }
 
-static void test_member_with_pattern_resolves_assigned_topic_ids(void **state)
+TEST(test_member_with_pattern_resolves_assigned_topic_ids)
 {
     struct core_join pattern = {.pattern = "ord*"};
     struct consumer *c = consumer_start(PARTITIONS, default_options);
 
-    (void)state;
     core_consumer_join(c->n.consumer, &pattern);
     consumer_append(c, 3, 10);
     run(c, 50);
@@ -607,11 +584,10 @@ static void test_member_with_pattern_resolves_assigned_topic_ids(void **state)
 }
 
 /* The coordinator may assign partitions that are not in this client's metadata yet. */
-static void test_member_waits_for_metadata_when_assigned_new_partition(void **state)
+TEST(test_member_waits_for_metadata_when_assigned_new_partition)
 {
     struct consumer *c = join(default_options, false);
 
-    (void)state;
     c->n.broker.partition_count = 2;
     run(c, 20);
     assign(c, 0x3);
@@ -627,13 +603,12 @@ static void test_member_waits_for_metadata_when_assigned_new_partition(void **st
 
 /* A seek in response to the assignment event overrides the committed offset. An explicit commit stores its
  * metadata. */
-static void test_member_reads_from_seek_offset_and_commits_with_metadata(void **state)
+TEST(test_member_reads_from_seek_offset_and_commits_with_metadata)
 {
     struct consumer *c = join(default_options, true);
     struct core_commit commit = {
         .timeout_ns = 1000 * MS, .topic = "orders", .offset = 6, .metadata = "by hand"};
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     assign(c, 0x1);
@@ -652,11 +627,10 @@ static void test_member_reads_from_seek_offset_and_commits_with_metadata(void **
     consumer_stop(c);
 }
 
-static void test_revoked_partition_is_committed_before_its_unread_records(void **state)
+TEST(test_revoked_partition_is_committed_before_its_unread_records)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 0, 10);
     run(c, 20);
@@ -674,12 +648,11 @@ static void test_revoked_partition_is_committed_before_its_unread_records(void *
     consumer_stop(c);
 }
 
-static void test_at_most_once_member_leaves_unread_records_to_the_next_owner(void **state)
+TEST(test_at_most_once_member_leaves_unread_records_to_the_next_owner)
 {
     static const char *const options[] = {"group", "g1", "processing", "at-most-once", NULL};
     struct consumer *c = join(options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
@@ -696,13 +669,12 @@ static void test_at_most_once_member_leaves_unread_records_to_the_next_owner(voi
     consumer_stop(c);
 }
 
-static void test_slow_member_commits_and_stays_within_one_batch(void **state)
+TEST(test_slow_member_commits_and_stays_within_one_batch)
 {
     static const char *const options[] = {"group", "g1", "max.poll.interval.ms", "500", "commit.interval.ms",
                                           "100",   NULL};
     struct consumer *c = join(options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
@@ -724,11 +696,10 @@ static void test_slow_member_commits_and_stays_within_one_batch(void **state)
     consumer_stop(c);
 }
 
-static void test_revocation_event_cuts_batches_of_other_partitions_and_keeps_their_order(void **state)
+TEST(test_revocation_event_cuts_batches_of_other_partitions_and_keeps_their_order)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         consumer_append(c, 0, 10);
     run(c, 20);
@@ -749,11 +720,10 @@ static void test_revocation_event_cuts_batches_of_other_partitions_and_keeps_the
     consumer_stop(c);
 }
 
-static void test_revoked_batch_continues_if_a_later_one_was_processed(void **state)
+TEST(test_revoked_batch_continues_if_a_later_one_was_processed)
 {
     struct consumer *c = join(default_options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     consumer_append(c, 0, 10);
     run(c, 20);
@@ -770,12 +740,11 @@ static void test_revoked_batch_continues_if_a_later_one_was_processed(void **sta
     consumer_stop(c);
 }
 
-static void test_batch_cut_before_its_first_record_needs_no_transaction(void **state)
+TEST(test_batch_cut_before_its_first_record_needs_no_transaction)
 {
     static const char *const options[] = {"group", "g1", "processing", "exactly-once", NULL};
     struct consumer *c = join(options, true);
 
-    (void)state;
     consumer_append(c, 0, 10);
     run(c, 20);
     struct flotilla_batch *held = assign_and_hold(c, 0x1);
@@ -786,39 +755,4 @@ static void test_batch_cut_before_its_first_record_needs_no_transaction(void **s
     run(c, 20);
     assert_int_equal(member(c)->owned, 0);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_member_reads_only_assigned_partitions),
-        cmocka_unit_test(test_member_releases_revoked_partition_after_commit),
-        cmocka_unit_test(test_member_keeps_revoked_partition_until_next_poll_with_manual_commits),
-        cmocka_unit_test(test_member_resumes_paused_partition_when_it_is_reassigned),
-        cmocka_unit_test(test_poll_returns_no_batch_during_rebalance_callback),
-        cmocka_unit_test(test_member_starts_reassigned_partition_at_latest_committed_offset),
-        cmocka_unit_test(test_member_ignores_offsets_fetched_before_assignment),
-        cmocka_unit_test(test_member_rejoins_without_rebalance_after_losing_connection),
-        cmocka_unit_test(test_member_rejoins_without_rebalance_after_coordinator_change),
-        cmocka_unit_test(test_fenced_member_loses_partitions_and_rejoins),
-        cmocka_unit_test(test_commit_from_earlier_membership_does_not_rewind_offset),
-        cmocka_unit_test(test_fenced_static_member_does_not_rejoin),
-        cmocka_unit_test(test_static_member_does_not_displace_successor_after_polling_stopped),
-        cmocka_unit_test(test_member_leaves_when_polling_stops_and_rejoins_on_next_poll),
-        cmocka_unit_test(test_member_commits_and_notifies_coordinator_when_it_leaves),
-        cmocka_unit_test(test_member_owns_no_partitions_when_it_rejoins_after_leaving),
-        cmocka_unit_test(test_two_concurrent_leave_calls_both_complete),
-        cmocka_unit_test(test_member_loses_partitions_after_session_timeout_without_coordinator),
-        cmocka_unit_test(test_member_ignores_assignment_before_response_to_its_join),
-        cmocka_unit_test(test_member_with_pattern_resolves_assigned_topic_ids),
-        cmocka_unit_test(test_member_waits_for_metadata_when_assigned_new_partition),
-        cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
-        cmocka_unit_test(test_revoked_partition_is_committed_before_its_unread_records),
-        cmocka_unit_test(test_at_most_once_member_leaves_unread_records_to_the_next_owner),
-        cmocka_unit_test(test_slow_member_commits_and_stays_within_one_batch),
-        cmocka_unit_test(test_revocation_event_cuts_batches_of_other_partitions_and_keeps_their_order),
-        cmocka_unit_test(test_revoked_batch_continues_if_a_later_one_was_processed),
-        cmocka_unit_test(test_batch_cut_before_its_first_record_needs_no_transaction),
-    };
-    return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

@@ -3,10 +3,7 @@
  * record must be processed exactly once. Each seed is printed, and the SEED environment variable replays it.
  */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_network.h"
 #include "tests/unit/seed.h"
@@ -187,20 +184,16 @@ static void run_once(uint64_t seed)
     free(r);
 }
 
-static void test_each_record_is_processed_once_under_random_rebalances(void **state)
+TEST(test_each_record_is_processed_once_under_random_rebalances)
 {
-    (void)state;
     for (int i = 0; i < ROUNDS; i++) {
         print_message("seed %llu\n", (unsigned long long)(base_seed + (uint64_t)i));
         run_once(base_seed + (uint64_t)i);
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_record_is_processed_once_under_random_rebalances)};
-
     base_seed = unit_seed();
-    return cmocka_run_group_tests_name("client/member_random", tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -1,10 +1,7 @@
 /* Tests requests that an older node does not support. Such a request must fail immediately, and other
  * requests must continue on the same connection. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_network.h"
 #include <string.h>
@@ -73,21 +70,19 @@ static void join(struct fixture *f)
     core_consumer_join(f->n.consumer, &join);
 }
 
-static void test_join_fails_as_unsupported_on_older_node(void **state)
+TEST(test_join_fails_as_unsupported_on_older_node)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
-    (void)state;
     join(f);
     expect_unsupported(f, "join_group");
     teardown(f);
 }
 
-static void test_heartbeat_fails_as_unsupported_on_older_node(void **state)
+TEST(test_heartbeat_fails_as_unsupported_on_older_node)
 {
     struct fixture *f = setup(FRAME_GROUP_HEARTBEAT);
 
-    (void)state;
     join(f);
     expect_unsupported(f, "group_heartbeat");
     teardown(f);
@@ -98,22 +93,20 @@ static void on_committed(void *data, int status, const char *message)
     ended(data, status, message);
 }
 
-static void test_commit_fails_as_unsupported_on_older_node(void **state)
+TEST(test_commit_fails_as_unsupported_on_older_node)
 {
     struct fixture *f = setup(FRAME_COMMIT_OFFSETS);
     struct core_commit commit = {.topic = "orders", .timeout_ns = 60000 * MS, .cb = on_committed, .data = f};
 
-    (void)state;
     core_consumer_commit(f->n.consumer, &commit);
     expect_unsupported(f, "commit_offsets");
     teardown(f);
 }
 
-static void test_subscribe_fails_as_unsupported_on_older_node(void **state)
+TEST(test_subscribe_fails_as_unsupported_on_older_node)
 {
     struct fixture *f = setup(FRAME_SUBSCRIBE);
 
-    (void)state;
     core_consumer_subscribe(f->n.consumer, "orders", 0, FLOTILLA_START_BEGINNING, 0);
     expect_unsupported(f, "subscribe");
     teardown(f);
@@ -124,11 +117,10 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     ended(data, d->status, d->message);
 }
 
-static void test_produce_fails_as_unsupported_on_older_node(void **state)
+TEST(test_produce_fails_as_unsupported_on_older_node)
 {
     struct fixture *f = setup(FRAME_PRODUCE);
 
-    (void)state;
     network_open_producer(&f->n, on_delivery, f);
     assert_int_equal(network_produce(&f->n, 0, 1), 0);
     expect_unsupported(f, "produce");
@@ -136,11 +128,10 @@ static void test_produce_fails_as_unsupported_on_older_node(void **state)
 }
 
 /* The connection stays open after the rejection. */
-static void test_connection_stays_usable_after_unsupported_request(void **state)
+TEST(test_connection_stays_usable_after_unsupported_request)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
-    (void)state;
     join(f);
     expect_unsupported(f, "join_group");
     unsigned connects = f->n.connects;
@@ -151,17 +142,4 @@ static void test_connection_stays_usable_after_unsupported_request(void **state)
     assert_int_equal(f->status, 0);
     assert_int_equal(f->n.connects, connects);
     teardown(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_join_fails_as_unsupported_on_older_node),
-        cmocka_unit_test(test_heartbeat_fails_as_unsupported_on_older_node),
-        cmocka_unit_test(test_commit_fails_as_unsupported_on_older_node),
-        cmocka_unit_test(test_subscribe_fails_as_unsupported_on_older_node),
-        cmocka_unit_test(test_produce_fails_as_unsupported_on_older_node),
-        cmocka_unit_test(test_connection_stays_usable_after_unsupported_request),
-    };
-    return cmocka_run_group_tests_name("client/older_node", tests, NULL, NULL);
 }

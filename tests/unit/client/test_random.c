@@ -2,10 +2,7 @@
  * acknowledged, and must be stored and consumed exactly once and in order. Each seed is printed, and the SEED
  * environment variable replays it. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_network.h"
 #include "tests/unit/seed.h"
@@ -167,20 +164,16 @@ static void run_once(uint64_t seed)
     free(r);
 }
 
-static void test_client_delivers_once_and_in_order_under_random_faults(void **state)
+TEST(test_client_delivers_once_and_in_order_under_random_faults)
 {
-    (void)state;
     for (uint64_t i = 0; i < ROUNDS; i++) {
         print_message("seed %llu\n", (unsigned long long)(base_seed + i));
         run_once(base_seed + i);
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_client_delivers_once_and_in_order_under_random_faults)};
-
     base_seed = unit_seed();
-    return cmocka_run_group_tests_name("client/random", tests, NULL, NULL);
+    return test_main(argc, argv);
 }

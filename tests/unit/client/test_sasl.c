@@ -1,9 +1,6 @@
 /* Tests the client's SASL messages, and the validation of the security options. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/core/base/sasl.h"
 #include <stdio.h>
@@ -36,11 +33,10 @@ static const char *challenge_with(struct login *l, const char *password, const c
                          &l->message);
 }
 
-static void test_scram_matches_rfc_7677(void **state)
+TEST(test_scram_matches_rfc_7677)
 {
     struct login l = RFC_LOGIN;
 
-    (void)state;
     sasl_begin(&l.exchange, &l.security, "pencil", RFC_NONCE, &l.message);
     assert_string_equal(l.message.data, "n,,n=user,r=" RFC_NONCE);
     assert_null(challenge_with(&l, "pencil", rfc_challenge));
@@ -49,11 +45,10 @@ static void test_scram_matches_rfc_7677(void **state)
     assert_null(sasl_finish(&l.exchange, &l.security, rfc_signature, strlen(rfc_signature)));
 }
 
-static void test_scram_escapes_user_name(void **state)
+TEST(test_scram_escapes_user_name)
 {
     struct login l = RFC_LOGIN;
 
-    (void)state;
     strcpy(l.security.user, "CN=a,r=b");
     sasl_begin(&l.exchange, &l.security, "pencil", "x", &l.message);
     assert_string_equal(l.message.data, "n,,n=CN=3Da=2Cr=3Db,r=x");
@@ -63,11 +58,10 @@ static void test_scram_escapes_user_name(void **state)
 }
 
 /* Lesson: a side that does not check the SCRAM nonce accepts a replayed exchange. */
-static void test_scram_rejects_challenge_without_own_nonce(void **state)
+TEST(test_scram_rejects_challenge_without_own_nonce)
 {
     struct login l = RFC_LOGIN;
 
-    (void)state;
     assert_non_null(
         strstr(challenge_with(&l, "pencil", "r=x" RFC_FULL_NONCE ",s=" RFC_SALT ",i=4096"), "nonce"));
     assert_non_null(strstr(challenge_with(&l, "pencil", "r=" RFC_NONCE ",s=" RFC_SALT ",i=4096"), "nonce"));
@@ -75,20 +69,19 @@ static void test_scram_rejects_challenge_without_own_nonce(void **state)
 
 /* Lesson: a server that may choose any iteration count can stall the client, or obtain a proof that is cheap
  * to crack. */
-static void test_scram_rejects_iterations_outside_limits(void **state)
+TEST(test_scram_rejects_iterations_outside_limits)
 {
     static const char *const counts[] = {"4095", "16385", "0", "", "-4096", "4096x", "4294971392"};
     struct login l = RFC_LOGIN;
     char challenge[200];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
         snprintf(challenge, sizeof(challenge), "r=%s,s=" RFC_SALT ",i=%s", RFC_FULL_NONCE, counts[i]);
         assert_non_null(strstr(challenge_with(&l, "pencil", challenge), "iteration"));
     }
 }
 
-static void test_scram_rejects_malformed_challenge(void **state)
+TEST(test_scram_rejects_malformed_challenge)
 {
     static const char *const challenges[] = {"",
                                              "r",
@@ -98,16 +91,14 @@ static void test_scram_rejects_malformed_challenge(void **state)
                                              "r=" RFC_FULL_NONCE ",s=!,i=4096"};
     struct login l = RFC_LOGIN;
 
-    (void)state;
     for (size_t i = 0; i < sizeof(challenges) / sizeof(challenges[0]); i++)
         assert_non_null(challenge_with(&l, "pencil", challenges[i]));
 }
 
-static void test_key_cache_is_used_only_for_same_inputs(void **state)
+TEST(test_key_cache_is_used_only_for_same_inputs)
 {
     struct login l = RFC_LOGIN;
 
-    (void)state;
     assert_null(challenge_with(&l, "pencil", rfc_challenge));
     l.cache.salted_password[0] ^= 1; /* The proof now shows whether the cache was used. */
     assert_null(challenge_with(&l, "pencil", rfc_challenge));
@@ -123,7 +114,7 @@ static void test_key_cache_is_used_only_for_same_inputs(void **state)
     }
 }
 
-static void test_client_create_fails_with_inconsistent_security_options(void **state)
+TEST(test_client_create_fails_with_inconsistent_security_options)
 {
     /* Each row has the expected message, and then names and values. */
     static const char *const cases[][8] = {
@@ -142,7 +133,6 @@ static void test_client_create_fails_with_inconsistent_security_options(void **s
     struct flotilla_client *client;
     char error[200];
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct flotilla_options *o = flotilla_options_create();
         for (const char *const *pair = &cases[i][1]; *pair != NULL; pair += 2)
@@ -156,12 +146,11 @@ static void test_client_create_fails_with_inconsistent_security_options(void **s
 }
 
 /* Lesson: programs print their options and errors, and with them the passwords. */
-static void test_options_never_return_password(void **state)
+TEST(test_options_never_return_password)
 {
     struct flotilla_options *o = flotilla_options_create();
     char error[200], too_long[2000] = "";
 
-    (void)state;
     assert_string_equal(flotilla_options_get(o, "sasl.password"), "");
     assert_int_equal(flotilla_options_set(o, "sasl.password", "pencil", NULL, 0), 0);
     assert_string_equal(flotilla_options_get(o, "sasl.password"), "(hidden)");
@@ -169,19 +158,4 @@ static void test_options_never_return_password(void **state)
     assert_int_not_equal(flotilla_options_set(o, "sasl.password", too_long, error, sizeof(error)), 0);
     assert_null(strchr(error, 'Z'));
     flotilla_options_destroy(o);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scram_matches_rfc_7677),
-        cmocka_unit_test(test_scram_escapes_user_name),
-        cmocka_unit_test(test_scram_rejects_challenge_without_own_nonce),
-        cmocka_unit_test(test_scram_rejects_iterations_outside_limits),
-        cmocka_unit_test(test_scram_rejects_malformed_challenge),
-        cmocka_unit_test(test_key_cache_is_used_only_for_same_inputs),
-        cmocka_unit_test(test_client_create_fails_with_inconsistent_security_options),
-        cmocka_unit_test(test_options_never_return_password),
-    };
-    return cmocka_run_group_tests_name("client/sasl", tests, NULL, NULL);
 }

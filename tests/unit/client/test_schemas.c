@@ -1,9 +1,6 @@
 /* Tests the calls of flotilla_schemas.h against nodes that are old or faulty. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/include/flotilla_schemas.h"
 #include "tests/unit/client/helper_server.h"
@@ -35,13 +32,12 @@ static void prepare_old(struct broker *b)
     b->unknown_type = FRAME_CALL;
 }
 
-static void test_older_node_is_named_as_the_cause(void **state)
+TEST(test_older_node_is_named_as_the_cause)
 {
     struct fixture f = start(prepare_old);
     const struct flotilla_schema_version *version;
     char error[256];
 
-    (void)state;
     assert_int_equal(flotilla_schema_read_id(f.client, 1, TIMEOUT_MS, &version, error, sizeof(error)),
                      ERR_UNSUPPORTED);
     assert_null(version);
@@ -69,22 +65,12 @@ static void prepare_faulty(struct broker *b)
     b->on_call = on_read;
 }
 
-static void test_incomplete_response_is_a_protocol_error(void **state)
+TEST(test_incomplete_response_is_a_protocol_error)
 {
     struct fixture f = start(prepare_faulty);
     const struct flotilla_schema_version *version;
 
-    (void)state;
     for (int i = 0; i < 2; i++)
         assert_int_equal(flotilla_schema_read_id(f.client, 1, TIMEOUT_MS, &version, NULL, 0), ERR_PROTOCOL);
     stop(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_older_node_is_named_as_the_cause),
-        cmocka_unit_test(test_incomplete_response_is_a_protocol_error),
-    };
-    return cmocka_run_group_tests_name("client/schemas", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests that the unread records of a released batch are delivered again, and that no commit passes them. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 
@@ -43,11 +40,10 @@ static void expect_progress(struct consumer *c, int64_t offset)
     assert_int_equal(progress.lag, 30 - offset);
 }
 
-static void test_batch_released_at_any_record_continues_there(void **state)
+TEST(test_batch_released_at_any_record_continues_there)
 {
     struct consumer *c = start();
 
-    (void)state;
     for (int64_t offset = 0; offset < 30; offset++) {
         flotilla_batch_release(read_range(c, offset, offset));
         flotilla_batch_release(read_range(c, offset, offset + 1));
@@ -57,12 +53,11 @@ static void test_batch_released_at_any_record_continues_there(void **state)
     consumer_stop(c);
 }
 
-static void test_batches_released_out_of_order_return_in_order(void **state)
+TEST(test_batches_released_out_of_order_return_in_order)
 {
     struct consumer *c = start();
     struct flotilla_batch *first = read_range(c, 0, 3), *second = read_range(c, 10, 15);
 
-    (void)state;
     flotilla_batch_release(read_range(c, 20, 30));
     flotilla_batch_release(first);
     expect_progress(c, 3);
@@ -78,12 +73,11 @@ static void test_batches_released_out_of_order_return_in_order(void **state)
     consumer_stop(c);
 }
 
-static void test_corrupt_batch_stops_its_partition_until_a_seek(void **state)
+TEST(test_corrupt_batch_stops_its_partition_until_a_seek)
 {
     struct consumer *c = start();
     struct flotilla_batch *batch = read_range(c, 0, 0);
 
-    (void)state;
     memset((void *)(uintptr_t)(batch->data + BATCH_HEADER_SIZE), 0xff, 12);
     assert_null(flotilla_batch_next(batch));
     flotilla_batch_release(batch);
@@ -96,11 +90,10 @@ static void test_corrupt_batch_stops_its_partition_until_a_seek(void **state)
     consumer_stop(c);
 }
 
-static void test_record_that_is_put_back_is_delivered_again(void **state)
+TEST(test_record_that_is_put_back_is_delivered_again)
 {
     struct consumer *c = start();
 
-    (void)state;
     for (int64_t first = 0; first < 10; first += 9) {
         struct flotilla_batch *batch = read_range(c, first, 10);
         flotilla_batch_put_back(batch);
@@ -112,12 +105,11 @@ static void test_record_that_is_put_back_is_delivered_again(void **state)
     consumer_stop(c);
 }
 
-static void test_unread_records_before_a_corrupt_batch_are_delivered(void **state)
+TEST(test_unread_records_before_a_corrupt_batch_are_delivered)
 {
     struct consumer *c = start();
     struct flotilla_batch *first = read_range(c, 0, 3), *second = read_range(c, 10, 10);
 
-    (void)state;
     memset((void *)(uintptr_t)(second->data + BATCH_HEADER_SIZE), 0xff, 12);
     assert_null(flotilla_batch_next(second));
     flotilla_batch_release(second);
@@ -130,29 +122,15 @@ static void test_unread_records_before_a_corrupt_batch_are_delivered(void **stat
     consumer_stop(c);
 }
 
-static void test_denied_commit_of_a_later_batch_keeps_unread_records(void **state)
+TEST(test_denied_commit_of_a_later_batch_keeps_unread_records)
 {
     struct consumer *c = start();
     struct flotilla_batch *first = read_range(c, 0, 3), *second = read_range(c, 10, 10);
 
-    (void)state;
     assert_true(core_consumer_redeliver(c->n.consumer, second, ERR_GROUP_DENIED, "denied"));
     flotilla_batch_release(second);
     flotilla_batch_release(first);
     c->next[0] = 3;
     consumer_await(c, &c->count, 27);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_batch_released_at_any_record_continues_there),
-        cmocka_unit_test(test_batches_released_out_of_order_return_in_order),
-        cmocka_unit_test(test_corrupt_batch_stops_its_partition_until_a_seek),
-        cmocka_unit_test(test_record_that_is_put_back_is_delivered_again),
-        cmocka_unit_test(test_unread_records_before_a_corrupt_batch_are_delivered),
-        cmocka_unit_test(test_denied_commit_of_a_later_batch_keeps_unread_records),
-    };
-    return cmocka_run_group_tests_name("client/unread", tests, NULL, NULL);
 }

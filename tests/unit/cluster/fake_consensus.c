@@ -3,12 +3,10 @@
 #include "node/consensus/image.h"
 #include "node/consensus/replica_progress.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- the clock ---- */
 

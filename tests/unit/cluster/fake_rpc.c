@@ -6,11 +6,9 @@
 #include "node/rpc/join.h"
 #include "proto/util/memory.h"
 #include "tests/unit/cluster/fake_consensus.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- peers ---- */
 

@@ -2,11 +2,9 @@
  * node's struct consensus. */
 #include "node/storage/journal/journal_reports.h"
 #include "tests/unit/cluster/fake_consensus.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 void journal_get(const struct journal *j, uint64_t group, struct journal_group *state)
 {

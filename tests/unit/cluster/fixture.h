@@ -3,12 +3,9 @@
 #ifndef TESTS_UNIT_CLUSTER_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_FIXTURE_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/cluster/queue_changes.h"
 #include "tests/unit/cluster/fake_consensus.h"
@@ -68,7 +65,6 @@ bool all_ready(struct fixture *f);
 int fixture_open(void **state);
 int fixture_begin(void **state); /* Like fixture_open, but returns while the metadata is still empty. */
 int fixture_close(void **state);
-#define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, fixture_open, fixture_close)
 
 /* ---- operations ---- */
 

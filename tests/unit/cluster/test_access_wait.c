@@ -26,7 +26,9 @@ static bool has_change(struct fixture *f, uint32_t id)
     return metadata_quota_for(cluster_metadata(cluster_of(f, id)), QUOTA_PRODUCE, "alice", "") != NULL;
 }
 
-static void test_access_change_with_slow_node_waits_for_it(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_access_change_with_slow_node_waits_for_it)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -42,7 +44,7 @@ static void test_access_change_with_slow_node_waits_for_it(void **state)
     assert_string_equal(o.error.message, "");
 }
 
-static void test_access_change_with_late_node_succeeds_and_names_it(void **state)
+TEST(test_access_change_with_late_node_succeeds_and_names_it)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -50,15 +52,4 @@ static void test_access_change_with_late_node_succeeds_and_names_it(void **state
     assert_int_equal(await_operation(f, &o), 0);
     assert_string_equal(o.error.message, "the change is stored, but may not be in effect yet on node 3");
     assert_true(routing_lease_is_behind(cluster_of(f, 3)));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_access_change_with_slow_node_waits_for_it, fixture_open,
-                                        fixture_close),
-        cmocka_unit_test_setup_teardown(test_access_change_with_late_node_succeeds_and_names_it, fixture_open,
-                                        fixture_close),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

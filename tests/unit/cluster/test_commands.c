@@ -8,11 +8,9 @@
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/operations/pending.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define FOR_EACH_MEMBER(field, descriptor)                                                                   \
     for (const ProtobufCFieldDescriptor *field = descriptor.fields;                                          \
@@ -67,9 +65,8 @@ static void check_row(struct metadata *m, const Flotilla__MetadataEntry *entry,
     assert_in_range(metadata_entry_demand(m, entry), SPACE_ADDITION, SPACE_EXEMPT);
 }
 
-static void test_every_command_has_a_complete_row(void **state)
+TEST(test_every_command_has_a_complete_row)
 {
-    (void)state;
     for_each_command(check_row);
 }
 
@@ -86,9 +83,8 @@ static void check_kind(struct metadata *m, const Flotilla__MetadataEntry *entry,
     assert_true(apply(m, entry) == ERR_INVALID_ARGUMENT || fits);
 }
 
-static void test_command_is_accepted_only_in_the_way_of_its_kind(void **state)
+TEST(test_command_is_accepted_only_in_the_way_of_its_kind)
 {
-    (void)state;
     for_each_command(check_kind);
 }
 
@@ -102,15 +98,13 @@ static void check_role(struct metadata *m, const Flotilla__MetadataEntry *entry,
         assert_int_equal(apply(m, entry) != ERR_NOT_PRIMARY, type->in_any_role);
 }
 
-static void test_standby_applies_only_the_commands_for_any_role(void **state)
+TEST(test_standby_applies_only_the_commands_for_any_role)
 {
-    (void)state;
     for_each_command(check_role);
 }
 
-static void test_every_request_has_one_function(void **state)
+TEST(test_every_request_has_one_function)
 {
-    (void)state;
     FOR_EACH_MEMBER(field, flotilla__controller_request__descriptor)
     {
         const struct request_type *type =
@@ -155,9 +149,8 @@ static unsigned count_surviving_fields(const Flotilla__MetadataSnapshot *snapsho
 }
 
 /* The tables do not keep the records of topics (decision 170), so a field can be forgotten. */
-static void test_scalar_fields_of_a_topic_survive_a_snapshot(void **state)
+TEST(test_scalar_fields_of_a_topic_survive_a_snapshot)
 {
-    (void)state;
     uint32_t nodes[] = {1, 2};
     Flotilla__MoveRecord move = FLOTILLA__MOVE_RECORD__INIT;
     Flotilla__PartitionRecord partition = FLOTILLA__PARTITION_RECORD__INIT, *partitions = &partition;
@@ -179,16 +172,4 @@ static void test_scalar_fields_of_a_topic_survive_a_snapshot(void **state)
     assert_true(count_surviving_fields(&snapshot, &topic.base) >= 6);
     assert_true(count_surviving_fields(&snapshot, &partition.base) >= 6);
     assert_true(count_surviving_fields(&snapshot, &move.base) >= 4);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_command_has_a_complete_row),
-        cmocka_unit_test(test_command_is_accepted_only_in_the_way_of_its_kind),
-        cmocka_unit_test(test_standby_applies_only_the_commands_for_any_role),
-        cmocka_unit_test(test_every_request_has_one_function),
-        cmocka_unit_test(test_scalar_fields_of_a_topic_survive_a_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

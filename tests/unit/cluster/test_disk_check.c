@@ -1,10 +1,7 @@
 /* Tests the verdict on a disk, from given latencies. */
 #include "node/cluster/peers/disk_check.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { FAST = 1000, SLOW = 500000, UNKNOWN = 0, NEVER = -1, HOUR_MS = 3600000 };
 
@@ -20,9 +17,8 @@ static int feed(struct disk_check *d, int ms, uint64_t own_us, const uint64_t *p
     return NEVER;
 }
 
-static void test_disk_is_slow_after_three_seconds_and_recovers_after_ten(void **state)
+TEST(test_disk_is_slow_after_three_seconds_and_recovers_after_ten)
 {
-    (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST, FAST), 3000);
     assert_true(d.is_slow);
@@ -32,9 +28,8 @@ static void test_disk_is_slow_after_three_seconds_and_recovers_after_ten(void **
     assert_false(d.is_slow);
 }
 
-static void test_disk_is_not_slow_unless_most_peers_are_far_faster(void **state)
+TEST(test_disk_is_not_slow_unless_most_peers_are_far_faster)
 {
-    (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, SLOW, FAST), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, 9 * SLOW, SLOW, SLOW), NEVER);
@@ -46,9 +41,8 @@ static void test_disk_is_not_slow_unless_most_peers_are_far_faster(void **state)
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, SLOW, FAST, FAST, FAST), 3000);
 }
 
-static void test_short_stalls_give_no_verdict_unless_they_take_most_of_the_time(void **state)
+TEST(test_short_stalls_give_no_verdict_unless_they_take_most_of_the_time)
 {
-    (void)state;
     struct disk_check d = {0};
     for (int i = 0; i < 100; i++) {
         assert_int_equal(FEED(&d, 2000, SLOW, FAST, FAST), NEVER);
@@ -63,9 +57,8 @@ static void test_short_stalls_give_no_verdict_unless_they_take_most_of_the_time(
     }
 }
 
-static void test_slow_disk_recovers_only_when_it_is_like_the_fastest(void **state)
+TEST(test_slow_disk_recovers_only_when_it_is_like_the_fastest)
 {
-    (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST), 3000);
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, SLOW, FAST), NEVER);
@@ -73,9 +66,8 @@ static void test_slow_disk_recovers_only_when_it_is_like_the_fastest(void **stat
     assert_int_equal(FEED(&d, HOUR_MS, 40000, 20000, 20000), 10000);
 }
 
-static void test_each_relapse_doubles_the_recovery_time_up_to_a_limit(void **state)
+TEST(test_each_relapse_doubles_the_recovery_time_up_to_a_limit)
 {
-    (void)state;
     struct disk_check d = {0};
     static const int expected_s[] = {10, 20, 40, 80, 160, 320, 640, 640};
     for (size_t i = 0; i < sizeof expected_s / sizeof *expected_s; i++) {
@@ -88,36 +80,20 @@ static void test_each_relapse_doubles_the_recovery_time_up_to_a_limit(void **sta
     assert_int_equal(disk_check_recovery_ms(&d), 10000);
 }
 
-static void test_disk_is_slow_among_peers_that_are_not_fast_either(void **state)
+TEST(test_disk_is_slow_among_peers_that_are_not_fast_either)
 {
-    (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, 2000000, 60000, 60000), 3000);
     assert_int_equal(FEED(&d, HOUR_MS, 400000, 60000, 60000), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, 60000, 60000, 60000), 10000);
 }
 
-static void test_disk_recovers_although_one_peer_has_always_been_far_faster(void **state)
+TEST(test_disk_recovers_although_one_peer_has_always_been_far_faster)
 {
-    (void)state;
     struct disk_check d = {0};
     assert_int_equal(FEED(&d, HOUR_MS, 30000, FAST, 30000), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST, 30000), 3000);
     assert_int_equal(FEED(&d, HOUR_MS, SLOW, FAST, SLOW), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, 100000, FAST, FAST), NEVER);
     assert_int_equal(FEED(&d, HOUR_MS, 30000, FAST, 30000), 10000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_disk_is_slow_after_three_seconds_and_recovers_after_ten),
-        cmocka_unit_test(test_disk_is_not_slow_unless_most_peers_are_far_faster),
-        cmocka_unit_test(test_short_stalls_give_no_verdict_unless_they_take_most_of_the_time),
-        cmocka_unit_test(test_slow_disk_recovers_only_when_it_is_like_the_fastest),
-        cmocka_unit_test(test_each_relapse_doubles_the_recovery_time_up_to_a_limit),
-        cmocka_unit_test(test_disk_is_slow_among_peers_that_are_not_fast_either),
-        cmocka_unit_test(test_disk_recovers_although_one_peer_has_always_been_far_faster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

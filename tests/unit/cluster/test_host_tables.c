@@ -3,11 +3,9 @@
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUP = 1 };
 
@@ -117,7 +115,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_added_core_is_active_once_it_has_registered(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_added_core_is_active_once_it_has_registered)
 {
     struct metadata *m = *state;
     assert_int_equal(register_node(m, node_id_of(1, 3), 0), ERR_NOT_FOUND);
@@ -129,7 +129,7 @@ static void test_added_core_is_active_once_it_has_registered(void **state)
     assert_int_equal(metadata_next_node_id(m), 3);
 }
 
-static void test_surplus_core_that_never_registered_is_removed_immediately(void **state)
+TEST(test_surplus_core_that_never_registered_is_removed_immediately)
 {
     struct metadata *m = *state;
     assert_int_equal(register_node(m, 1, 6), 0);
@@ -137,7 +137,7 @@ static void test_surplus_core_that_never_registered_is_removed_immediately(void 
     expect(m, "AAL");
 }
 
-static void test_surplus_cores_are_removed_from_the_top_and_can_return(void **state)
+TEST(test_surplus_cores_are_removed_from_the_top_and_can_return)
 {
     struct metadata *m = *state;
     assert_int_equal(remove_core(m, node_id_of(1, 2)), ERR_CONFLICT);
@@ -153,7 +153,7 @@ static void test_surplus_cores_are_removed_from_the_top_and_can_return(void **st
     expect(m, "AAJ");
 }
 
-static void test_removed_core_that_a_leader_reports_is_listed_again(void **state)
+TEST(test_removed_core_that_a_leader_reports_is_listed_again)
 {
     struct metadata *m = *state;
     report_learner(m, node_id_of(1, 4));
@@ -162,7 +162,7 @@ static void test_removed_core_that_a_leader_reports_is_listed_again(void **state
     expect(m, "AAA");
 }
 
-static void test_host_leaves_and_retires_with_all_cores(void **state)
+TEST(test_host_leaves_and_retires_with_all_cores)
 {
     struct metadata *m = *state;
     assert_int_equal(register_node(m, 1, 4), 0);
@@ -182,7 +182,7 @@ static void test_host_leaves_and_retires_with_all_cores(void **state)
     assert_int_equal(metadata_next_node_id(m), 3);
 }
 
-static void test_cores_beyond_the_limit_are_added_when_there_is_space(void **state)
+TEST(test_cores_beyond_the_limit_are_added_when_there_is_space)
 {
     struct metadata *m = *state;
     uint32_t last = 2 + CLUSTER_NODES_MAX / HOST_CORES_MAX;
@@ -193,18 +193,4 @@ static void test_cores_beyond_the_limit_are_added_when_there_is_space(void **sta
     assert_int_equal(metadata_core_count(m, last), HOST_CORES_MAX - 4);
     assert_int_equal(retire(m, 1, false), 0);
     assert_int_equal(metadata_core_count(m, last), HOST_CORES_MAX - 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_added_core_is_active_once_it_has_registered),
-        TEST(test_surplus_core_that_never_registered_is_removed_immediately),
-        TEST(test_surplus_cores_are_removed_from_the_top_and_can_return),
-        TEST(test_removed_core_that_a_leader_reports_is_listed_again),
-        TEST(test_host_leaves_and_retires_with_all_cores),
-        TEST(test_cores_beyond_the_limit_are_added_when_there_is_space),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,7 +25,9 @@ static void elect_successors(struct fixture *f)
     }
 }
 
-static void test_leadership_returns_gradually_after_node_restart(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_leadership_returns_gradually_after_node_restart)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 120, 3), 0);
@@ -50,7 +52,7 @@ static void test_leadership_returns_gradually_after_node_restart(void **state)
     assert_int_equal(f->world.transfers, before);
 }
 
-static void test_draining_node_gives_up_leaderships(void **state)
+TEST(test_draining_node_gives_up_leaderships)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 30, 3), 0);
@@ -75,7 +77,7 @@ static void test_draining_node_gives_up_leaderships(void **state)
     RUN_UNTIL(f, leads(f, 2) >= 10);
 }
 
-static void test_node_with_full_disk_gives_up_leaderships(void **state)
+TEST(test_node_with_full_disk_gives_up_leaderships)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 30, 3), 0);
@@ -90,7 +92,7 @@ static void test_node_with_full_disk_gives_up_leaderships(void **state)
 
 /* The count includes the metadata replica, because producers depend on it even if all partitions can still
  * write. */
-static void test_disk_full_count_includes_metadata_replica(void **state)
+TEST(test_disk_full_count_includes_metadata_replica)
 {
     struct fixture *f = *state;
     assert_int_equal(readiness_disk_full(cluster_of(f, 2)), 0);
@@ -98,7 +100,7 @@ static void test_disk_full_count_includes_metadata_replica(void **state)
     assert_int_equal(readiness_disk_full(cluster_of(f, 2)), f->nodes[1].running_count + 1);
 }
 
-static void test_lagging_replica_is_not_made_leader(void **state)
+TEST(test_lagging_replica_is_not_made_leader)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 12, 3), 0);
@@ -127,7 +129,7 @@ static void on_transferred(void *data, unsigned still_leads)
     *(unsigned *)data = still_leads;
 }
 
-static void test_planned_stop_transfers_all_leaderships(void **state)
+TEST(test_planned_stop_transfers_all_leaderships)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
@@ -146,7 +148,7 @@ static void test_planned_stop_transfers_all_leaderships(void **state)
 }
 
 /* The node must not close its files while the new leaders need the disk to commit their first entries. */
-static void test_planned_stop_waits_until_new_leaders_are_ready(void **state)
+TEST(test_planned_stop_waits_until_new_leaders_are_ready)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
@@ -163,7 +165,7 @@ static void test_planned_stop_waits_until_new_leaders_are_ready(void **state)
     assert_int_equal(still_leads, 0);
 }
 
-static void test_planned_stop_completes_even_if_new_leaders_never_become_ready(void **state)
+TEST(test_planned_stop_completes_even_if_new_leaders_never_become_ready)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
@@ -176,7 +178,7 @@ static void test_planned_stop_completes_even_if_new_leaders_never_become_ready(v
 }
 
 /* None of the nodes knows that the others are stopping too. */
-static void test_planned_stop_of_all_nodes_does_not_cycle_leaderships(void **state)
+TEST(test_planned_stop_of_all_nodes_does_not_cycle_leaderships)
 {
     struct fixture *f = *state;
     unsigned still_lead[NODES] = {UINT32_MAX, UINT32_MAX, UINT32_MAX};
@@ -205,7 +207,7 @@ static void return_with_delay(struct fixture *f)
     fake_world_set_up(&f->world, 1, true);
 }
 
-static void test_leadership_returns_after_the_delay(void **state)
+TEST(test_leadership_returns_after_the_delay)
 {
     struct fixture *f = *state;
     return_with_delay(f);
@@ -224,7 +226,7 @@ static void stop_planned(struct fixture *f, uint32_t id)
     fake_world_set_up(&f->world, id, false);
 }
 
-static void test_planned_stop_takes_returned_node_as_last_choice(void **state)
+TEST(test_planned_stop_takes_returned_node_as_last_choice)
 {
     struct fixture *f = *state;
     return_with_delay(f);
@@ -236,7 +238,7 @@ static void test_planned_stop_takes_returned_node_as_last_choice(void **state)
     assert_true(leads(f, 1) >= 12);
 }
 
-static void test_stop_check_counts_logs_that_need_the_node(void **state)
+TEST(test_stop_check_counts_logs_that_need_the_node)
 {
     struct fixture *f = *state;
     struct stop_check check;
@@ -260,23 +262,4 @@ static void test_stop_check_counts_logs_that_need_the_node(void **state)
 
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
     assert_int_equal(cluster_check_stop(cluster_of(f, 2), 1, &check), ERR_LEADER_NOT_AVAILABLE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_leadership_returns_gradually_after_node_restart),
-        WITH_CLUSTER(test_draining_node_gives_up_leaderships),
-        WITH_CLUSTER(test_node_with_full_disk_gives_up_leaderships),
-        WITH_CLUSTER(test_disk_full_count_includes_metadata_replica),
-        WITH_CLUSTER(test_lagging_replica_is_not_made_leader),
-        WITH_CLUSTER(test_planned_stop_transfers_all_leaderships),
-        WITH_CLUSTER(test_planned_stop_waits_until_new_leaders_are_ready),
-        WITH_CLUSTER(test_planned_stop_completes_even_if_new_leaders_never_become_ready),
-        WITH_CLUSTER(test_planned_stop_of_all_nodes_does_not_cycle_leaderships),
-        WITH_CLUSTER(test_leadership_returns_after_the_delay),
-        WITH_CLUSTER(test_planned_stop_takes_returned_node_as_last_choice),
-        WITH_CLUSTER(test_stop_check_counts_logs_that_need_the_node),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

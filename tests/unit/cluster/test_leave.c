@@ -90,7 +90,9 @@ static int retire_if_vacated(struct fixture *f, uint32_t node_id)
     return commit(f, &command);
 }
 
-static void test_decommission_below_a_replication_factor_names_the_topic(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_decommission_below_a_replication_factor_names_the_topic)
 {
     struct fixture *f = *state;
     assert_int_equal(decommission(f, 9, DECOMMISSION_START), ERR_NOT_FOUND);
@@ -102,7 +104,7 @@ static void test_decommission_below_a_replication_factor_names_the_topic(void **
     assert_false(describe(f, 3).is_leaving);
 }
 
-static void test_shrink_below_min_insync_replicas_is_rejected(void **state)
+TEST(test_shrink_below_min_insync_replicas_is_rejected)
 {
     struct fixture *f = *state;
     const struct topic_config_entry strict = {.name = "min.insync.replicas", .value = "3"};
@@ -112,7 +114,7 @@ static void test_shrink_below_min_insync_replicas_is_rejected(void **state)
     assert_contains(operation.error.message, "topic ledger has min.insync.replicas=3");
 }
 
-static void test_shrink_to_a_node_that_is_down_is_rejected(void **state)
+TEST(test_shrink_to_a_node_that_is_down_is_rejected)
 {
     struct fixture *f = *state;
     fake_world_set_up(&f->world, 1, false);
@@ -120,7 +122,7 @@ static void test_shrink_to_a_node_that_is_down_is_rejected(void **state)
     assert_contains(operation.error.message, "no majority, because node 1 is down");
 }
 
-static void test_shrink_beyond_the_capacity_is_rejected(void **state)
+TEST(test_shrink_beyond_the_capacity_is_rejected)
 {
     struct fixture *f = *state;
     cluster_of(f, 1)->self.replica_capacity = OFFSETS_PARTITIONS - 1;
@@ -129,7 +131,7 @@ static void test_shrink_beyond_the_capacity_is_rejected(void **state)
     assert_contains(operation.error.message, "can hold 7 of the cluster's 8 replicas");
 }
 
-static void test_concurrent_decommissions_keep_the_last_node(void **state)
+TEST(test_concurrent_decommissions_keep_the_last_node)
 {
     struct fixture *f = *state;
     struct operation all[NODES] = {0};
@@ -143,7 +145,7 @@ static void test_concurrent_decommissions_keep_the_last_node(void **state)
     assert_int_equal(all[0].op.status + all[1].op.status + all[2].op.status, ERR_UNSAFE);
 }
 
-static void test_leaving_node_is_retired_once_it_holds_nothing(void **state)
+TEST(test_leaving_node_is_retired_once_it_holds_nothing)
 {
     struct fixture *f = *state;
     assert_int_equal(retire_if_vacated(f, 3), ERR_CONFLICT);
@@ -172,7 +174,7 @@ static void test_leaving_node_is_retired_once_it_holds_nothing(void **state)
     assert_int_equal(decommission(f, 3, DECOMMISSION_CANCEL), ERR_NODE_RETIRED);
 }
 
-static void test_cancelled_node_regains_its_vote(void **state)
+TEST(test_cancelled_node_regains_its_vote)
 {
     struct fixture *f = *state;
     assert_int_equal(decommission(f, CONTROLLER, DECOMMISSION_SHRINK), 0);
@@ -183,7 +185,7 @@ static void test_cancelled_node_regains_its_vote(void **state)
     RUN_UNTIL(f, describe(f, CONTROLLER).is_voter);
 }
 
-static void test_departure_with_a_leaderless_partition_names_it(void **state)
+TEST(test_departure_with_a_leaderless_partition_names_it)
 {
     struct fixture *f = *state;
     assert_int_equal(decommission(f, 3, DECOMMISSION_SHRINK), 0);
@@ -192,7 +194,7 @@ static void test_departure_with_a_leaderless_partition_names_it(void **state)
     assert_contains(describe(f, 3).obstacle, "partition 1 of topic " OFFSETS_TOPIC " has no leader");
 }
 
-static void test_remove_dead_retires_only_a_node_that_is_down(void **state)
+TEST(test_remove_dead_retires_only_a_node_that_is_down)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "single", NODES, 1), 0);
@@ -207,20 +209,4 @@ static void test_remove_dead_retires_only_a_node_that_is_down(void **state)
     assert_int_equal(departure.replicas, OFFSETS_PARTITIONS + 1);
     assert_int_equal(departure.without_majority, 1);
     RUN_UNTIL(f, !raft_group_has_replica(cluster_of(f, CONTROLLER)->metadata_log.group, 3));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_decommission_below_a_replication_factor_names_the_topic),
-        WITH_CLUSTER(test_shrink_below_min_insync_replicas_is_rejected),
-        WITH_CLUSTER(test_shrink_to_a_node_that_is_down_is_rejected),
-        WITH_CLUSTER(test_shrink_beyond_the_capacity_is_rejected),
-        WITH_CLUSTER(test_concurrent_decommissions_keep_the_last_node),
-        WITH_CLUSTER(test_leaving_node_is_retired_once_it_holds_nothing),
-        WITH_CLUSTER(test_cancelled_node_regains_its_vote),
-        WITH_CLUSTER(test_departure_with_a_leaderless_partition_names_it),
-        WITH_CLUSTER(test_remove_dead_retires_only_a_node_that_is_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,8 @@
 #include "node/cluster/metadata/metadata_limits.h"
 #include "node/cluster/recovery/known_losses.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUP = 1 };
 static uint8_t topic_id[TOPIC_ID_SIZE] = {1};
@@ -95,7 +93,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_acceptance_of_an_older_revision_is_rejected(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_acceptance_of_an_older_revision_is_rejected)
 {
     struct metadata *m = *state;
     assert_int_equal(report(m, hole(5, 6)), 0);
@@ -111,7 +111,7 @@ static void test_acceptance_of_an_older_revision_is_rejected(void **state)
     assert_string_equal(known_loss_by_id(m, 1)->accepted_by, "ann");
 }
 
-static void test_hole_that_grows_after_its_acceptance_needs_another(void **state)
+TEST(test_hole_that_grows_after_its_acceptance_needs_another)
 {
     struct metadata *m = *state;
     assert_int_equal(report(m, hole(5, 6)), 0);
@@ -123,7 +123,7 @@ static void test_hole_that_grows_after_its_acceptance_needs_another(void **state
     expect(m, "DD");
 }
 
-static void test_differing_reports_of_two_nodes_settle(void **state)
+TEST(test_differing_reports_of_two_nodes_settle)
 {
     struct metadata *m = *state;
     Flotilla__KnownLoss first = hole(5, 6), second = hole(5, 7);
@@ -138,7 +138,7 @@ static void test_differing_reports_of_two_nodes_settle(void **state)
     assert_int_equal(loss->effects, LOSS_STOPS_PARTITION | LOSS_REVIVES_KEY);
 }
 
-static void test_undecided_transaction_needs_exactly_one_outcome(void **state)
+TEST(test_undecided_transaction_needs_exactly_one_outcome)
 {
     struct metadata *m = *state;
     Flotilla__LostTransaction undecided = FLOTILLA__LOST_TRANSACTION__INIT, aborted = undecided;
@@ -159,7 +159,7 @@ static void test_undecided_transaction_needs_exactly_one_outcome(void **state)
     assert_int_equal(known_loss_by_id(m, 1)->transactions[1]->outcome, LOSS_ABORT);
 }
 
-static void test_only_a_loss_that_is_not_final_can_be_withdrawn(void **state)
+TEST(test_only_a_loss_that_is_not_final_can_be_withdrawn)
 {
     struct metadata *m = *state;
     Flotilla__KnownLoss final = hole(8, 9);
@@ -173,7 +173,7 @@ static void test_only_a_loss_that_is_not_final_can_be_withdrawn(void **state)
     assert_non_null(known_loss_by_id(m, 3));
 }
 
-static void test_losses_are_removed_with_their_topic(void **state)
+TEST(test_losses_are_removed_with_their_topic)
 {
     struct metadata *m = *state;
     Flotilla__DeleteTopic body = FLOTILLA__DELETE_TOPIC__INIT;
@@ -184,7 +184,7 @@ static void test_losses_are_removed_with_their_topic(void **state)
     assert_int_equal(report(m, hole(5, 6)), ERR_UNKNOWN_PARTITION);
 }
 
-static void test_full_table_drops_only_finished_losses(void **state)
+TEST(test_full_table_drops_only_finished_losses)
 {
     struct metadata *m = *state;
     for (uint64_t i = 1; i <= metadata_limit(m, LIMIT_LOSSES); i++)
@@ -197,19 +197,4 @@ static void test_full_table_drops_only_finished_losses(void **state)
     assert_int_equal(report(m, hole(0, 1)), 0);
     assert_null(known_loss_by_id(m, 9));
     assert_non_null(known_loss_by_id(m, 1));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_acceptance_of_an_older_revision_is_rejected),
-        TEST(test_hole_that_grows_after_its_acceptance_needs_another),
-        TEST(test_differing_reports_of_two_nodes_settle),
-        TEST(test_undecided_transaction_needs_exactly_one_outcome),
-        TEST(test_only_a_loss_that_is_not_final_can_be_withdrawn),
-        TEST(test_losses_are_removed_with_their_topic),
-        TEST(test_full_table_drops_only_finished_losses),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,8 @@
 /* Tests the metadata state machine: commands, lookups, snapshots and feature levels. */
 #include "node/cluster/metadata/log/state_machine.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/prng.h"
 #include "node/cluster/metadata/commands.h"
@@ -217,9 +214,8 @@ static struct metadata *restored_copy(const struct metadata *m)
 
 /* ---- tests ---- */
 
-static void test_topic_is_found_by_name_id_and_raft_group(void **state)
+TEST(test_topic_is_found_by_name_id_and_raft_group)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 7, 5, 4);
@@ -328,9 +324,8 @@ static const struct spoiled spoiled_topics[] = {
     {spoil_config, ERR_INVALID_CONFIG},
 };
 
-static void test_creating_invalid_topic_leaves_metadata_unchanged(void **state)
+TEST(test_creating_invalid_topic_leaves_metadata_unchanged)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder there;
     topic_of(&there, "there", 1, 1, 2);
@@ -350,9 +345,8 @@ static void test_creating_invalid_topic_leaves_metadata_unchanged(void **state)
     metadata_destroy(m);
 }
 
-static void test_new_partition_is_rejected_if_its_index_or_id_is_taken(void **state)
+TEST(test_new_partition_is_rejected_if_its_index_or_id_is_taken)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 1, 1, 2);
@@ -370,9 +364,8 @@ static void test_new_partition_is_rejected_if_its_index_or_id_is_taken(void **st
     metadata_destroy(m);
 }
 
-static void test_topic_settings_change_atomically(void **state)
+TEST(test_topic_settings_change_atomically)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 1, 1, 1);
@@ -397,9 +390,8 @@ static void test_topic_settings_change_atomically(void **state)
 }
 
 /* An older node must store a setting that only newer versions know, or its metadata would diverge. */
-static void test_unknown_setting_from_newer_version_is_kept(void **state)
+TEST(test_unknown_setting_from_newer_version_is_kept)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 1, 1, 1);
@@ -411,9 +403,8 @@ static void test_unknown_setting_from_newer_version_is_kept(void **state)
     metadata_destroy(m);
 }
 
-static void test_delete_records_never_lowers_start_offset(void **state)
+TEST(test_delete_records_never_lowers_start_offset)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 7, 5, 2);
@@ -443,9 +434,8 @@ static void assert_changed(const struct metadata *m, uint64_t since, const char 
     assert_int_equal(metadata_has_deleted_topics(m, since), has_deleted);
 }
 
-static void test_metadata_reports_topics_changed_since_given_version(void **state)
+TEST(test_metadata_reports_topics_changed_since_given_version)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "a", 1, 1, 2);
@@ -473,9 +463,8 @@ static void test_metadata_reports_topics_changed_since_given_version(void **stat
     metadata_destroy(m);
 }
 
-static void test_node_keeps_draining_flag_when_it_registers_again(void **state)
+TEST(test_node_keeps_draining_flag_when_it_registers_again)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     assert_int_equal(drain(m, 2, true), 0);
     assert_int_equal(register_node(m, 2, "elsewhere", false), 0);
@@ -488,9 +477,8 @@ static void test_node_keeps_draining_flag_when_it_registers_again(void **state)
     metadata_destroy(m);
 }
 
-static void test_producer_id_blocks_do_not_overlap(void **state)
+TEST(test_producer_id_blocks_do_not_overlap)
 {
-    (void)state;
     struct metadata *m = metadata_create();
     assert_int_equal(allocate(m, 1000), 0);
     assert_int_equal(allocate(m, 1000), 0);
@@ -517,9 +505,8 @@ static int64_t inherited_by(struct metadata *m, const char *name)
     return inherited;
 }
 
-static void test_recreated_topic_inherits_producer_ids_allocated_before_deletion(void **state)
+TEST(test_recreated_topic_inherits_producer_ids_allocated_before_deletion)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     assert_int_equal(allocate(m, 100), 0);
     int64_t at_deletion = metadata_next_producer_id(m);
@@ -583,9 +570,8 @@ static void random_command(struct metadata *m)
 
 /* Two nodes apply the same commands, and one of them is repeatedly restored from a snapshot. Both must end
  * with the same metadata. */
-static void test_metadata_restored_from_snapshot_applies_commands_identically(void **state)
+TEST(test_metadata_restored_from_snapshot_applies_commands_identically)
 {
-    (void)state;
     for (int round = 0; round < 20; round++) {
         struct metadata *a = three_nodes();
         struct metadata *b = restored_copy(a);
@@ -608,9 +594,8 @@ static void test_metadata_restored_from_snapshot_applies_commands_identically(vo
     }
 }
 
-static void test_corrupt_snapshot_or_command_is_rejected(void **state)
+TEST(test_corrupt_snapshot_or_command_is_rejected)
 {
-    (void)state;
     struct metadata *m = three_nodes();
     struct topic_builder b;
     topic_of(&b, "orders", 1, 1, 6);
@@ -668,9 +653,8 @@ static int set_default(struct metadata *m, const char *name, const char *value)
     return apply_message(m, &command);
 }
 
-static void test_defaults_survive_snapshot_and_invalid_command(void **state)
+TEST(test_defaults_survive_snapshot_and_invalid_command)
 {
-    (void)state;
     struct metadata *m = metadata_create(), *restored = metadata_create();
     struct bytes snapshot;
     assert_int_equal(set_default(m, "from.a.newer.version", "1"), 0);
@@ -686,9 +670,8 @@ static void test_defaults_survive_snapshot_and_invalid_command(void **state)
     metadata_destroy(m);
 }
 
-static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
+TEST(test_feature_level_only_rises_and_survives_a_snapshot)
 {
-    (void)state;
     struct metadata *m = metadata_create(), *restored = metadata_create();
     struct bytes snapshot;
     bytes_init(&snapshot);
@@ -740,32 +723,14 @@ static unsigned check_unknown_fields(metadata_reader *read, const ProtobufCMessa
     return cases;
 }
 
-static void test_unknown_field_anywhere_in_entry_or_snapshot_is_unsupported(void **state)
+TEST(test_unknown_field_anywhere_in_entry_or_snapshot_is_unsupported)
 {
-    (void)state;
     assert_true(check_unknown_fields(metadata_apply, &flotilla__metadata_entry__descriptor, NULL) > 200);
     assert_true(check_unknown_fields(metadata_restore, &flotilla__metadata_snapshot__descriptor, NULL) > 50);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     prng_init(&prng, unit_seed());
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_topic_is_found_by_name_id_and_raft_group),
-        cmocka_unit_test(test_creating_invalid_topic_leaves_metadata_unchanged),
-        cmocka_unit_test(test_new_partition_is_rejected_if_its_index_or_id_is_taken),
-        cmocka_unit_test(test_topic_settings_change_atomically),
-        cmocka_unit_test(test_unknown_setting_from_newer_version_is_kept),
-        cmocka_unit_test(test_delete_records_never_lowers_start_offset),
-        cmocka_unit_test(test_metadata_reports_topics_changed_since_given_version),
-        cmocka_unit_test(test_node_keeps_draining_flag_when_it_registers_again),
-        cmocka_unit_test(test_producer_id_blocks_do_not_overlap),
-        cmocka_unit_test(test_recreated_topic_inherits_producer_ids_allocated_before_deletion),
-        cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
-        cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
-        cmocka_unit_test(test_defaults_survive_snapshot_and_invalid_command),
-        cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
-        cmocka_unit_test(test_unknown_field_anywhere_in_entry_or_snapshot_is_unsupported),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

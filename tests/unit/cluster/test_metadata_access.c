@@ -4,13 +4,11 @@
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static int apply(struct metadata *m, const Flotilla__MetadataCommand *command)
 {
@@ -31,6 +29,8 @@ static int tear_down(void **state)
     metadata_destroy(*state);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Applies a change whose salt secret starts with the low byte of `id`. The id 0 is never a retry. */
 static int change(struct metadata *m, uint64_t id, Flotilla__MetadataCommand__CommandCase kind, void *body)
@@ -159,7 +159,7 @@ static int alter_key(struct metadata *m, const char *user, unsigned number, cons
     return change(m, 0, FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_KEY, &body);
 }
 
-static void test_key_changes_are_checked_and_may_be_repeated(void **state)
+TEST(test_key_changes_are_checked_and_may_be_repeated)
 {
     struct metadata *m = *state;
     seed(m, "a", 1);
@@ -174,7 +174,7 @@ static void test_key_changes_are_checked_and_may_be_repeated(void **state)
     assert_int_equal(alter_key(m, "b", 0, NULL), ERR_NOT_FOUND);
 }
 
-static void test_keys_survive_snapshots_and_passwords_but_not_their_user(void **state)
+TEST(test_keys_survive_snapshots_and_passwords_but_not_their_user)
 {
     struct metadata *m = *state;
     seed(m, "a", 1);
@@ -197,7 +197,7 @@ static void test_keys_survive_snapshots_and_passwords_but_not_their_user(void **
 
 /* ---- users ---- */
 
-static void test_user_versions_track_creation_and_replaced_credentials(void **state)
+TEST(test_user_versions_track_creation_and_replaced_credentials)
 {
     struct metadata *m = *state;
     assert_null(metadata_salt_secret(m));
@@ -230,7 +230,7 @@ static void test_user_versions_track_creation_and_replaced_credentials(void **st
     assert_true(metadata_user(m, "alice")->created > created);
 }
 
-static void test_retried_change_succeeds_without_undoing_later_one(void **state)
+TEST(test_retried_change_succeeds_without_undoing_later_one)
 {
     struct metadata *m = *state;
     assert_int_equal(set_password(m, 1, "alice", SCRAM_SHA_256, 1, true), 0);
@@ -250,7 +250,7 @@ static void test_retried_change_succeeds_without_undoing_later_one(void **state)
     assert_int_equal(remove_password(m, 3, "alice", 0), ERR_NOT_FOUND);
 }
 
-static void test_name_is_seeded_once_and_never_overwrites_user(void **state)
+TEST(test_name_is_seeded_once_and_never_overwrites_user)
 {
     struct metadata *m = *state;
     assert_int_equal(set_password(m, 0, "bob", SCRAM_SHA_256, 5, true), 0);
@@ -267,7 +267,7 @@ static void test_name_is_seeded_once_and_never_overwrites_user(void **state)
     assert_int_equal(metadata_user_count(m), 0);
 }
 
-static void test_invalid_command_changes_nothing(void **state)
+TEST(test_invalid_command_changes_nothing)
 {
     struct metadata *m = *state;
     uint64_t version = metadata_access_version(m);
@@ -284,7 +284,7 @@ static void test_invalid_command_changes_nothing(void **state)
 
 /* ---- quotas ---- */
 
-static void test_quotas_apply_in_kafkas_order_of_precedence(void **state)
+TEST(test_quotas_apply_in_kafkas_order_of_precedence)
 {
     struct metadata *m = *state;
     static const struct quota_entity order[] = {
@@ -316,7 +316,7 @@ static const char *numbered(char name[ACL_NAME_MAX + 1], int width, unsigned num
     return name;
 }
 
-static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
+TEST(test_full_tables_reject_additions_and_fit_in_snapshot)
 {
     struct metadata *m = *state;
     const int acl_width =
@@ -356,7 +356,7 @@ static void test_full_tables_reject_additions_and_fit_in_snapshot(void **state)
     assert_true(acl_table_allows(metadata_acls(m), &request, NULL));
 }
 
-static void test_acls_with_long_names_are_limited_by_size(void **state)
+TEST(test_acls_with_long_names_are_limited_by_size)
 {
     struct metadata *m = *state;
     char name[ACL_NAME_MAX + 1];
@@ -366,9 +366,8 @@ static void test_acls_with_long_names_are_limited_by_size(void **state)
     assert_int_equal(count, limit_value(NULL, LIMIT_ACL_BYTES) / (ACL_NAME_MAX + strlen("User:a*")));
 }
 
-static void test_tls_listener_survives_a_snapshot(void **state)
+TEST_WITH(test_tls_listener_survives_a_snapshot, NULL, NULL)
 {
-    (void)state;
     struct metadata *m = metadata_create();
     Flotilla__ListenerRecord listener = FLOTILLA__LISTENER_RECORD__INIT, *list = &listener;
     Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
@@ -385,23 +384,4 @@ static void test_tls_listener_survives_a_snapshot(void **state)
     restore(m);
     assert_int_equal(metadata_node(m, 1)->listeners[0]->security, LISTENER_TLS);
     metadata_destroy(m);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_key_changes_are_checked_and_may_be_repeated),
-        TEST(test_keys_survive_snapshots_and_passwords_but_not_their_user),
-        TEST(test_user_versions_track_creation_and_replaced_credentials),
-        TEST(test_retried_change_succeeds_without_undoing_later_one),
-        TEST(test_name_is_seeded_once_and_never_overwrites_user),
-        TEST(test_invalid_command_changes_nothing),
-        TEST(test_quotas_apply_in_kafkas_order_of_precedence),
-        TEST(test_full_tables_reject_additions_and_fit_in_snapshot),
-        TEST(test_acls_with_long_names_are_limited_by_size),
-        cmocka_unit_test(test_tls_listener_survives_a_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

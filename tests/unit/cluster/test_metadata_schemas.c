@@ -6,12 +6,10 @@
 #include "node/cluster/operations/schema_changes.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct metadata *m;
 static uint64_t change_id;
@@ -34,19 +32,19 @@ static int apply(const Flotilla__MetadataCommand *command)
     return status;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     m = metadata_create();
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     metadata_destroy(m);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Returns an error, the id of a registered schema, or 0. The revision 0 selects the current one. */
 static int submit(struct schema_change change)
@@ -89,9 +87,8 @@ static void purge(const char *subject)
     EXPECT(0, DELETE_PERMANENTLY, subject);
 }
 
-static void test_schemas_share_an_id_only_if_equal(void **state)
+TEST(test_schemas_share_an_id_only_if_equal)
 {
-    (void)state;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     EXPECT(2, REGISTER, "a", TEXT("y"));
     EXPECT(1, REGISTER, "a", TEXT("x"));
@@ -104,9 +101,8 @@ static void test_schemas_share_an_id_only_if_equal(void **state)
     EXPECT(4, REGISTER, "c", TEXT("y"), REFERS_TO("a", 1, 1));
 }
 
-static void test_id_is_not_reused_after_deletion(void **state)
+TEST(test_id_is_not_reused_after_deletion)
 {
-    (void)state;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     EXPECT(1, REGISTER, "b", TEXT("x"));
     purge("a");
@@ -119,9 +115,8 @@ static void test_id_is_not_reused_after_deletion(void **state)
     schema_meta_unref(held);
 }
 
-static void test_ids_are_skipped_after_recovery(void **state)
+TEST(test_ids_are_skipped_after_recovery)
 {
-    (void)state;
     Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     loss.time_ms = INT64_C(1672531200000) + 50000000;
@@ -131,9 +126,8 @@ static void test_ids_are_skipped_after_recovery(void **state)
     EXPECT(100001, REGISTER, "a", TEXT("x"));
 }
 
-static void test_soft_deletion_keeps_the_id_and_the_version_number(void **state)
+TEST(test_soft_deletion_keeps_the_id_and_the_version_number)
 {
-    (void)state;
     EXPECT(ERR_UNKNOWN_SCHEMA_SUBJECT, DELETE_SOFTLY, "a");
     EXPECT(1, REGISTER, "a", TEXT("x"));
     EXPECT(2, REGISTER, "a", TEXT("y"));
@@ -146,9 +140,8 @@ static void test_soft_deletion_keeps_the_id_and_the_version_number(void **state)
     assert_int_equal(latest("a"), 3);
 }
 
-static void test_change_conflicts_if_its_basis_has_changed(void **state)
+TEST(test_change_conflicts_if_its_basis_has_changed)
 {
-    (void)state;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     uint64_t revision = metadata_schema_revision(m, "a");
     EXPECT(1, REGISTER, "other", TEXT("x"));
@@ -162,9 +155,8 @@ static void test_change_conflicts_if_its_basis_has_changed(void **state)
     EXPECT(ERR_CONFLICT, REGISTER, "a", TEXT("z"), REFERS_TO("other", 1, 1));
 }
 
-static void test_retry_has_no_effect_after_later_changes(void **state)
+TEST(test_retry_has_no_effect_after_later_changes)
 {
-    (void)state;
     uint64_t before = change_id;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     purge("a");
@@ -173,9 +165,8 @@ static void test_retry_has_no_effect_after_later_changes(void **state)
     assert_null(metadata_schema_subject(m, "a"));
 }
 
-static void test_version_stays_while_referenced(void **state)
+TEST(test_version_stays_while_referenced)
 {
-    (void)state;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     EXPECT(2, REGISTER, "a", TEXT("y"), REFERS_TO("a", 1, 1));
     EXPECT(ERR_IN_USE, DELETE_SOFTLY, "a", .version = 1);
@@ -188,9 +179,8 @@ static void test_version_stays_while_referenced(void **state)
     EXPECT(0, DELETE_PERMANENTLY, "a");
 }
 
-static void test_subject_settings_override_global_ones(void **state)
+TEST(test_subject_settings_override_global_ones)
 {
-    (void)state;
     assert_int_equal(metadata_schema_compatibility(m, "a"), SCHEMA_BACKWARD);
     EXPECT(0, SET_COMPATIBILITY, NULL, .setting = SCHEMA_FULL);
     EXPECT(0, SET_COMPATIBILITY, "a", .setting = SCHEMA_NONE);
@@ -205,9 +195,8 @@ static void test_subject_settings_override_global_ones(void **state)
     EXPECT(ERR_PERMISSION, DELETE_SOFTLY, "a");
 }
 
-static void test_import_keeps_ids_and_versions_unless_taken(void **state)
+TEST(test_import_keeps_ids_and_versions_unless_taken)
 {
-    (void)state;
     EXPECT(1, REGISTER, "a", TEXT("x"));
     EXPECT(ERR_PERMISSION, REGISTER, "a", TEXT("y"), .schema.id = 50);
     EXPECT(ERR_PERMISSION, SET_MODE, NULL, .setting = SCHEMA_IMPORT);
@@ -223,18 +212,16 @@ static void test_import_keeps_ids_and_versions_unless_taken(void **state)
     EXPECT(51, REGISTER, "b", TEXT("z"));
 }
 
-static void test_invalid_changes_are_rejected(void **state)
+TEST(test_invalid_changes_are_rejected)
 {
-    (void)state;
     EXPECT(ERR_INVALID_ARGUMENT, REGISTER, NULL, TEXT("x"));
     EXPECT(ERR_INVALID_ARGUMENT, REGISTER, "a\n", TEXT("x"));
     EXPECT(ERR_INVALID_ARGUMENT, REGISTER, "a", TEXT("x"), .schema.type = SCHEMA_TYPES);
     EXPECT(ERR_INVALID_ARGUMENT, SET_MODE, "a", .setting = SCHEMA_MODES);
 }
 
-static void test_full_registry_accepts_schemas_after_deletion(void **state)
+TEST(test_full_registry_accepts_schemas_after_deletion)
 {
-    (void)state;
     const int fitting = (int)(limit_value(NULL, LIMIT_REGISTRY_BYTES) / SCHEMA_STORED_TEXT_MAX - 1);
     static char text[SCHEMA_STORED_TEXT_MAX + 1];
     for (int id = 1; id <= fitting + 1; id++) {
@@ -243,24 +230,4 @@ static void test_full_registry_accepts_schemas_after_deletion(void **state)
     }
     purge("a");
     EXPECT(fitting + 1, REGISTER, "a", TEXT(text));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_schemas_share_an_id_only_if_equal),
-        TEST(test_id_is_not_reused_after_deletion),
-        TEST(test_ids_are_skipped_after_recovery),
-        TEST(test_soft_deletion_keeps_the_id_and_the_version_number),
-        TEST(test_change_conflicts_if_its_basis_has_changed),
-        TEST(test_retry_has_no_effect_after_later_changes),
-        TEST(test_version_stays_while_referenced),
-        TEST(test_subject_settings_override_global_ones),
-        TEST(test_import_keeps_ids_and_versions_unless_taken),
-        TEST(test_invalid_changes_are_rejected),
-        TEST(test_full_registry_accepts_schemas_after_deletion),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

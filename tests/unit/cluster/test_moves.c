@@ -4,11 +4,9 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/replicas/move_step.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SET(...) ((struct node_set){{__VA_ARGS__}, sizeof((uint32_t[]){__VA_ARGS__}) / sizeof(uint32_t)})
 #define NONE     ((struct node_set){0})
@@ -97,6 +95,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* Also checks that a snapshot restores the same replicas and encodes to the same bytes. */
 static void expect(struct metadata *m, struct node_set replicas, bool is_moving)
 {
@@ -117,7 +117,7 @@ static void expect(struct metadata *m, struct node_set replicas, bool is_moving)
     assert_int_equal(metadata_move_count(m), is_moving);
 }
 
-static void test_move_ends_when_members_equal_target(void **state)
+TEST(test_move_ends_when_members_equal_target)
 {
     assert_int_equal(set_target(*state, SET(4, 1, 2)), 0);
     expect(*state, SET(4, 1, 2, 3), true);
@@ -127,7 +127,7 @@ static void test_move_ends_when_members_equal_target(void **state)
     expect(*state, SET(4, 1, 2), false);
 }
 
-static void test_target_that_only_lacks_retired_nodes_is_not_moving(void **state)
+TEST(test_target_that_only_lacks_retired_nodes_is_not_moving)
 {
     struct metadata *m = *state;
     const struct partition_meta *p = &metadata_topic(m, "orders")->partitions[0];
@@ -143,13 +143,13 @@ static void test_target_that_only_lacks_retired_nodes_is_not_moving(void **state
     assert_int_equal(partition_adding(m, p).count, 0);
 }
 
-static void test_target_that_only_reorders_needs_no_move(void **state)
+TEST(test_target_that_only_reorders_needs_no_move)
 {
     assert_int_equal(set_target(*state, SET(3, 2, 1)), 0);
     expect(*state, SET(3, 2, 1), false);
 }
 
-static void test_cancel_after_redirect_returns_to_origin(void **state)
+TEST(test_cancel_after_redirect_returns_to_origin)
 {
     assert_int_equal(set_target(*state, SET(1, 2, 4)), 0);
     report(*state, 2, 11, SET(1, 2, 3), SET(4));
@@ -161,13 +161,13 @@ static void test_cancel_after_redirect_returns_to_origin(void **state)
     expect(*state, SET(1, 2, 3), false);
 }
 
-static void test_report_after_cancel_starts_cleanup(void **state)
+TEST(test_report_after_cancel_starts_cleanup)
 {
     report(*state, 2, 11, SET(1, 2, 3), SET(4));
     expect(*state, SET(1, 2, 3, 4), true);
 }
 
-static void test_older_or_invalid_report_is_ignored(void **state)
+TEST(test_older_or_invalid_report_is_ignored)
 {
     report(*state, 3, 20, SET(1, 2, 3), NONE);
     report(*state, 2, 30, SET(1, 2, 4), NONE);
@@ -178,7 +178,7 @@ static void test_older_or_invalid_report_is_ignored(void **state)
     expect(*state, SET(1, 2, 3), false);
 }
 
-static void test_invalid_target_is_rejected(void **state)
+TEST(test_invalid_target_is_rejected)
 {
     assert_int_equal(retire(*state, 5), 0);
     assert_int_equal(set_target(*state, SET(1, 1, 2)), ERR_INVALID_REPLICATION);
@@ -187,7 +187,7 @@ static void test_invalid_target_is_rejected(void **state)
     expect(*state, SET(1, 2, 3), false);
 }
 
-static void test_retired_id_stays_named_and_is_never_reused(void **state)
+TEST(test_retired_id_stays_named_and_is_never_reused)
 {
     assert_int_equal(retire(*state, 3), 0);
     assert_int_equal(retire(*state, NODES), 0);
@@ -198,7 +198,7 @@ static void test_retired_id_stays_named_and_is_never_reused(void **state)
 }
 
 /* A recovery can lose the record of a node that a partition's log has as a member. */
-static void test_reported_member_without_record_is_retired(void **state)
+TEST(test_reported_member_without_record_is_retired)
 {
     report(*state, 2, 11, SET(1, 2, 3, 8), SET(9));
     expect(*state, SET(1, 2, 3, 8, 9), true);
@@ -232,9 +232,8 @@ static void expect_steps(struct node_set voters, struct node_set target, struct 
     assert_string_equal(text + (size > 0), expected);
 }
 
-static void test_steps_add_before_they_remove(void **state)
+TEST_WITH(test_steps_add_before_they_remove, NULL, NULL)
 {
-    (void)state;
     const struct move_view all = {.leader = 1, .ready = SET(1, 2, 3, 4, 5, 6)};
     expect_steps(SET(1, 2, 3), SET(1, 2, 4), all, "+4 ^4 -3");
     expect_steps(SET(1, 2, 3), SET(4, 5, 6), all, "+4 +5 +6 ^4 -2 ^5 -3 ^6 >4 -1");
@@ -242,40 +241,35 @@ static void test_steps_add_before_they_remove(void **state)
     expect_steps(SET(1, 2, 3), SET(3), all, "-2 >3 -1");
 }
 
-static void test_dead_voter_is_removed_only_after_its_replacement(void **state)
+TEST_WITH(test_dead_voter_is_removed_only_after_its_replacement, NULL, NULL)
 {
-    (void)state;
     expect_steps(SET(1, 2, 3), SET(1, 2, 4), (struct move_view){.leader = 1, .ready = SET(1, 2)}, "+4");
     expect_steps(SET(1, 2, 3), SET(1, 4, 5), (struct move_view){.leader = 1, .ready = SET(1, 2, 4)},
                  "+4 +5 ^4 -3");
 }
 
-static void test_single_voter_waits_for_both_learners(void **state)
+TEST_WITH(test_single_voter_waits_for_both_learners, NULL, NULL)
 {
-    (void)state;
     expect_steps(SET(1), SET(1, 2, 3), (struct move_view){.leader = 1, .ready = SET(1, 2)}, "+2 +3");
     expect_steps(SET(1), SET(1, 2, 3), (struct move_view){.leader = 1, .ready = SET(1, 2, 3)}, "+2 +3 ^2 ^3");
 }
 
-static void test_retired_node_is_never_added(void **state)
+TEST_WITH(test_retired_node_is_never_added, NULL, NULL)
 {
-    (void)state;
     expect_steps(SET(1), SET(1, 2, 3), (struct move_view){.leader = 1, .ready = SET(1, 2), .retired = SET(3)},
                  "+2 ^2");
 }
 
-static void test_healthy_voter_stays_while_its_replacement_is_down(void **state)
+TEST_WITH(test_healthy_voter_stays_while_its_replacement_is_down, NULL, NULL)
 {
-    (void)state;
     const struct partition_move move = {
         .target = SET(1, 2, 4), .origin = SET(1, 2, 3), .voters = SET(1, 2, 3, 4)};
     assert_int_equal(move_next_step(&move, &(struct move_view){.leader = 1, .ready = SET(1, 2, 3)}).kind,
                      STEP_WAIT);
 }
 
-static void test_old_core_is_removed_right_after_its_sibling_is_promoted(void **state)
+TEST_WITH(test_old_core_is_removed_right_after_its_sibling_is_promoted, NULL, NULL)
 {
-    (void)state;
     const struct move_view all = {.leader = 1, .ready = SET(1, 2, 3, 4, 100001, 100002)};
     expect_steps(SET(1), SET(100001), all, "+100001 ^100001 >100001 -1");
     expect_steps(SET(1, 2, 3), SET(100001, 2, 4), all, "+100001 +4 >2 ^100001 -1 ^4 -3");
@@ -284,9 +278,8 @@ static void test_old_core_is_removed_right_after_its_sibling_is_promoted(void **
     expect_steps(SET(1, 2, 100002), SET(1, 3, 4), all, "+3 +4 -2 ^3 ^4 -100002");
 }
 
-static void test_leader_leaves_before_its_sibling_is_promoted(void **state)
+TEST_WITH(test_leader_leaves_before_its_sibling_is_promoted, NULL, NULL)
 {
-    (void)state;
     struct move_view view = {.leader = 1, .ready = SET(1, 2, 3, 100001), .avoided = SET(2)};
     expect_steps(SET(1, 2, 3), SET(100001, 2, 3), view, "+100001 >3 ^100001 -1");
     expect_steps(SET(1, 3), SET(100001, 3), view, "+100001 ^100001 >100001 -1");
@@ -294,9 +287,8 @@ static void test_leader_leaves_before_its_sibling_is_promoted(void **state)
     expect_steps(SET(1, 2, 3), SET(100001, 2, 3), view, "+100001 ^100001 >100001 -1");
 }
 
-static void test_old_core_does_not_wait_for_a_replacement_on_another_host(void **state)
+TEST_WITH(test_old_core_does_not_wait_for_a_replacement_on_another_host, NULL, NULL)
 {
-    (void)state;
     const struct partition_move move = {
         .target = SET(1, 100002, 4), .origin = SET(1, 2, 3), .voters = SET(1, 2, 4, 100002)};
     struct move_step step =
@@ -304,7 +296,7 @@ static void test_old_core_does_not_wait_for_a_replacement_on_another_host(void *
     assert_true(step.kind == STEP_REMOVE && step.node_id == 2);
 }
 
-static void test_target_with_two_cores_of_a_host_is_rejected(void **state)
+TEST(test_target_with_two_cores_of_a_host_is_rejected)
 {
     struct metadata *m = *state;
     Flotilla__NodeRecord core = FLOTILLA__NODE_RECORD__INIT;
@@ -312,31 +304,4 @@ static void test_target_with_two_cores_of_a_host_is_rejected(void **state)
     assert_int_equal(tables_put_node(m, &core), 0);
     assert_int_equal(set_target(m, SET(1, 2, 100001)), ERR_INVALID_REPLICATION);
     assert_int_equal(set_target(m, SET(3, 2, 100001)), 0);
-}
-
-#define WITH_METADATA(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_METADATA(test_move_ends_when_members_equal_target),
-        WITH_METADATA(test_target_that_only_reorders_needs_no_move),
-        WITH_METADATA(test_target_that_only_lacks_retired_nodes_is_not_moving),
-        WITH_METADATA(test_cancel_after_redirect_returns_to_origin),
-        WITH_METADATA(test_report_after_cancel_starts_cleanup),
-        WITH_METADATA(test_older_or_invalid_report_is_ignored),
-        WITH_METADATA(test_invalid_target_is_rejected),
-        WITH_METADATA(test_retired_id_stays_named_and_is_never_reused),
-        WITH_METADATA(test_reported_member_without_record_is_retired),
-        WITH_METADATA(test_target_with_two_cores_of_a_host_is_rejected),
-        cmocka_unit_test(test_old_core_is_removed_right_after_its_sibling_is_promoted),
-        cmocka_unit_test(test_leader_leaves_before_its_sibling_is_promoted),
-        cmocka_unit_test(test_old_core_does_not_wait_for_a_replacement_on_another_host),
-        cmocka_unit_test(test_steps_add_before_they_remove),
-        cmocka_unit_test(test_dead_voter_is_removed_only_after_its_replacement),
-        cmocka_unit_test(test_single_voter_waits_for_both_learners),
-        cmocka_unit_test(test_retired_node_is_never_added),
-        cmocka_unit_test(test_healthy_voter_stays_while_its_replacement_is_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

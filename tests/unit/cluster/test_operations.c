@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void test_new_cluster_registers_nodes_and_creates_offsets_topic_once(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_new_cluster_registers_nodes_and_creates_offsets_topic_once)
 {
     struct fixture *f = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
@@ -28,7 +30,7 @@ static void test_new_cluster_registers_nodes_and_creates_offsets_topic_once(void
     assert_int_equal(f->world.last, entries);
 }
 
-static void test_topic_created_through_any_node_appears_on_all_nodes(void **state)
+TEST(test_topic_created_through_any_node_appears_on_all_nodes)
 {
     struct fixture *f = *state;
     for (uint32_t id = 1; id <= NODES; id++) {
@@ -57,7 +59,7 @@ static void test_topic_created_through_any_node_appears_on_all_nodes(void **stat
 
 /* A script may create topics as soon as a new cluster responds, while the nodes are still being added to the
  * metadata. */
-static void test_topic_created_during_bootstrap_gets_all_replicas(void **state)
+TEST_WITH(test_topic_created_during_bootstrap_gets_all_replicas, fixture_begin, fixture_close)
 {
     struct fixture *f = *state;
     struct operation many[20] = {0};
@@ -74,7 +76,7 @@ static void test_topic_created_during_bootstrap_gets_all_replicas(void **state)
     }
 }
 
-static void test_operation_completes_only_after_local_apply(void **state)
+TEST(test_operation_completes_only_after_local_apply)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -102,7 +104,7 @@ static void test_operation_completes_only_after_local_apply(void **state)
 
 /* The node can never apply the change, so it fails the operation early and the client can use another
  * node. */
-static void test_operation_fails_early_when_metadata_replica_has_failed(void **state)
+TEST(test_operation_fails_early_when_metadata_replica_has_failed)
 {
     struct fixture *f = *state;
     struct operation before = {0}, after = {0};
@@ -121,7 +123,7 @@ static void test_operation_fails_early_when_metadata_replica_has_failed(void **s
     assert_non_null(topic_on(f, 1, "u"));
 }
 
-static void test_invalid_requests_fail_with_specific_errors(void **state)
+TEST(test_invalid_requests_fail_with_specific_errors)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -166,7 +168,7 @@ static void assert_rejected_locally(struct fixture *f, const struct topic_config
     assert_int_equal(f->world.next_ticket, forwarded);
 }
 
-static void test_request_with_too_many_settings_is_rejected_locally(void **state)
+TEST(test_request_with_too_many_settings_is_rejected_locally)
 {
     struct fixture *f = *state;
     struct topic_config_entry config[65];
@@ -185,7 +187,7 @@ static void test_request_with_too_many_settings_is_rejected_locally(void **state
     assert_rejected_locally(f, config, 65, "at most 64");
 }
 
-static void test_request_with_oversized_string_is_not_forwarded(void **state)
+TEST(test_request_with_oversized_string_is_not_forwarded)
 {
     struct fixture *f = *state;
     char zeros[1000] = {0};
@@ -250,7 +252,7 @@ static void forward_retention(struct fixture *f, struct raw_forward *raw, char *
                      0);
 }
 
-static void test_controller_rejects_oversized_value(void **state)
+TEST(test_controller_rejects_oversized_value)
 {
     struct fixture *f = *state;
     struct raw_forward raw = {0};
@@ -263,7 +265,7 @@ static void test_controller_rejects_oversized_value(void **state)
 }
 
 /* A request with only_check gets the same result as a real request, but does not change the metadata. */
-static void test_validate_only_request_leaves_metadata_unchanged(void **state)
+TEST(test_validate_only_request_leaves_metadata_unchanged)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "there", 2, 3), 0);
@@ -292,7 +294,7 @@ static void test_validate_only_request_leaves_metadata_unchanged(void **state)
     assert_int_equal(topic_on(f, 1, "there")->partition_count, 2);
 }
 
-static void test_request_is_retried_after_response_is_lost(void **state)
+TEST(test_request_is_retried_after_response_is_lost)
 {
     struct fixture *f = *state;
     f->world.lose_responses = 2;
@@ -311,7 +313,7 @@ static void test_request_is_retried_after_response_is_lost(void **state)
 
 /* Node 3 is cut off with a pending deletion. In the meantime, the topic is deleted and recreated through node
  * 1. */
-static void test_delayed_delete_keeps_recreated_topic(void **state)
+TEST(test_delayed_delete_keeps_recreated_topic)
 {
     struct fixture *f = *state;
     struct operation late = {0}, o = {0};
@@ -331,7 +333,7 @@ static void test_delayed_delete_keeps_recreated_topic(void **state)
     assert_non_null(topic_on(f, 1, "t"));
 }
 
-static void test_topic_deletion_times_out_if_it_is_not_committed(void **state)
+TEST(test_topic_deletion_times_out_if_it_is_not_committed)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
@@ -371,7 +373,7 @@ static void assert_all_succeed(struct fixture *f, struct operation *many, unsign
     free(many);
 }
 
-static void test_requests_to_stalled_controller_are_not_duplicated(void **state)
+TEST(test_requests_to_stalled_controller_are_not_duplicated)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -385,7 +387,7 @@ static void test_requests_to_stalled_controller_are_not_duplicated(void **state)
 }
 
 /* Commits are so slow here that some requests time out in the controller's queue and are retried. */
-static void test_requests_are_committed_once_when_commits_are_slow(void **state)
+TEST(test_requests_are_committed_once_when_commits_are_slow)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -404,7 +406,7 @@ static void test_requests_are_committed_once_when_commits_are_slow(void **state)
     assert_in_range(f->world.next_ticket - forwarded, 200, 2000);
 }
 
-static void test_request_is_not_executed_after_timing_out_in_queue(void **state)
+TEST(test_request_is_not_executed_after_timing_out_in_queue)
 {
     struct fixture *f = *state;
     struct operation first = {0}, local = {0}, remote = {0};
@@ -427,7 +429,7 @@ static void test_request_is_not_executed_after_timing_out_in_queue(void **state)
     assert_null(topic_on(f, 2, "remote"));
 }
 
-static void test_controller_returns_overloaded_when_its_queue_is_full(void **state)
+TEST(test_controller_returns_overloaded_when_its_queue_is_full)
 {
     struct fixture *f = *state;
     static struct raw_forward raw[1000];
@@ -444,7 +446,7 @@ static void test_controller_returns_overloaded_when_its_queue_is_full(void **sta
     assert_int_equal(raw[100].status, 0);
 }
 
-static void test_pending_requests_reach_new_controller_after_failover(void **state)
+TEST(test_pending_requests_reach_new_controller_after_failover)
 {
     struct fixture *f = *state;
     struct operation a = {0};
@@ -467,7 +469,7 @@ static void test_pending_requests_reach_new_controller_after_failover(void **sta
     RUN_UNTIL(f, everywhere(f, "local") && everywhere(f, "remote"));
 }
 
-static void test_operation_fails_at_deadline_when_there_is_no_controller(void **state)
+TEST(test_operation_fails_at_deadline_when_there_is_no_controller)
 {
     struct fixture *f = *state;
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
@@ -480,7 +482,7 @@ static void test_operation_fails_at_deadline_when_there_is_no_controller(void **
     assert_in_range(f->world.env.now_ns - begin, 699000000, 701000000);
 }
 
-static void test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elected(void **state)
+TEST(test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elected)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < NODES; i++) {
@@ -500,7 +502,7 @@ static void test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elec
     }
 }
 
-static void test_delete_topic_stops_and_erases_replicas(void **state)
+TEST(test_delete_topic_stops_and_erases_replicas)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 3, 3), 0);
@@ -516,7 +518,7 @@ static void test_delete_topic_stops_and_erases_replicas(void **state)
     }
 }
 
-static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **state)
+TEST(test_alter_topic_reconfigures_replicas_and_adds_partitions)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "t", 2, 3), 0);
@@ -543,7 +545,7 @@ static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **st
     assert_int_equal(o.op.status, ERR_INVALID_PARTITIONS);
 }
 
-static void test_producer_ids_are_unique_across_nodes(void **state)
+TEST(test_producer_ids_are_unique_across_nodes)
 {
     struct fixture *f = *state;
     enum { COUNT = 1500 };
@@ -565,7 +567,7 @@ static void test_producer_ids_are_unique_across_nodes(void **state)
     free(operations);
 }
 
-static void test_close_fails_pending_operations(void **state)
+TEST(test_close_fails_pending_operations)
 {
     struct fixture *f = *state;
     struct operation a = {0};
@@ -592,7 +594,7 @@ static void begin_another(struct cluster_op *op)
 }
 
 /* A client request with many topics starts the next creation from the callback of the previous one. */
-static void test_close_fails_operations_started_by_callbacks(void **state)
+TEST(test_close_fails_operations_started_by_callbacks)
 {
     struct fixture *f = *state;
     struct operation o = {.op.data = cluster_of(f, 3)};
@@ -606,9 +608,8 @@ static void test_close_fails_operations_started_by_callbacks(void **state)
     fake_world_run(&f->world, 2000); /* A leftover timer of the operation would fire here. */
 }
 
-static void test_start_fails_with_reason_when_peer_list_is_invalid(void **state)
+TEST_WITH(test_start_fails_with_reason_when_peer_list_is_invalid, NULL, NULL)
 {
-    (void)state;
     static const struct cluster_peer others[] = {{2, "b", 1}, {3, "c", 1}};
     static const struct cluster_peer twice[] = {{1, "a", 1}, {1, "b", 1}};
     static const struct cluster_peer many[] = {{1, "a", 1}, {2, "b", 1}, {3, "c", 1}, {4, "d", 1},
@@ -629,38 +630,4 @@ static void test_start_fails_with_reason_when_peer_list_is_invalid(void **state)
         fake_world_close(&f->world);
         free(f);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_new_cluster_registers_nodes_and_creates_offsets_topic_once),
-        WITH_CLUSTER(test_topic_created_through_any_node_appears_on_all_nodes),
-        cmocka_unit_test_setup_teardown(test_topic_created_during_bootstrap_gets_all_replicas, fixture_begin,
-                                        fixture_close),
-        WITH_CLUSTER(test_operation_completes_only_after_local_apply),
-        WITH_CLUSTER(test_operation_fails_early_when_metadata_replica_has_failed),
-        WITH_CLUSTER(test_invalid_requests_fail_with_specific_errors),
-        WITH_CLUSTER(test_request_with_too_many_settings_is_rejected_locally),
-        WITH_CLUSTER(test_request_with_oversized_string_is_not_forwarded),
-        WITH_CLUSTER(test_controller_rejects_oversized_value),
-        WITH_CLUSTER(test_validate_only_request_leaves_metadata_unchanged),
-        WITH_CLUSTER(test_request_is_retried_after_response_is_lost),
-        WITH_CLUSTER(test_delayed_delete_keeps_recreated_topic),
-        WITH_CLUSTER(test_topic_deletion_times_out_if_it_is_not_committed),
-        WITH_CLUSTER(test_requests_to_stalled_controller_are_not_duplicated),
-        WITH_CLUSTER(test_requests_are_committed_once_when_commits_are_slow),
-        WITH_CLUSTER(test_request_is_not_executed_after_timing_out_in_queue),
-        WITH_CLUSTER(test_controller_returns_overloaded_when_its_queue_is_full),
-        WITH_CLUSTER(test_pending_requests_reach_new_controller_after_failover),
-        WITH_CLUSTER(test_operation_fails_at_deadline_when_there_is_no_controller),
-        WITH_CLUSTER(test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elected),
-        WITH_CLUSTER(test_delete_topic_stops_and_erases_replicas),
-        WITH_CLUSTER(test_alter_topic_reconfigures_replicas_and_adds_partitions),
-        WITH_CLUSTER(test_producer_ids_are_unique_across_nodes),
-        WITH_CLUSTER(test_close_fails_pending_operations),
-        WITH_CLUSTER(test_close_fails_operations_started_by_callbacks),
-        cmocka_unit_test(test_start_fails_with_reason_when_peer_list_is_invalid),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

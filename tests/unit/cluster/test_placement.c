@@ -1,10 +1,7 @@
 /* Tests replica placement: balance, rack awareness and node capacities. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/base/prng.h"
 #include "node/cluster/controller/placement.h"
@@ -74,9 +71,8 @@ static struct spread spread_of(unsigned count)
 }
 
 /* After each of several topics of random size, the replica counts of any two nodes differ by at most one. */
-static void test_placement_balances_replicas_and_leaders(void **state)
+TEST(test_placement_balances_replicas_and_leaders)
 {
-    (void)state;
     for (int round = 0; round < 300; round++) {
         unsigned count = 1 + (unsigned)prng_below(&prng, NODES_MAX);
         make_nodes(count, 0);
@@ -97,9 +93,8 @@ static void test_placement_balances_replicas_and_leaders(void **state)
     }
 }
 
-static void test_placement_uses_as_many_racks_as_possible(void **state)
+TEST(test_placement_uses_as_many_racks_as_possible)
 {
-    (void)state;
     for (int round = 0; round < 300; round++) {
         unsigned racks = 1 + (unsigned)prng_below(&prng, 5);
         unsigned count = racks + (unsigned)prng_below(&prng, NODES_MAX - racks + 1);
@@ -138,9 +133,8 @@ static uint32_t most_that_fit(unsigned count, unsigned replicas)
     }
 }
 
-static void test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes(void **state)
+TEST(test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes)
 {
-    (void)state;
     for (int round = 0; round < 2000; round++) {
         unsigned count = 1 + (unsigned)prng_below(&prng, PARTITION_REPLICAS_MAX);
         unsigned replicas = 1 + (unsigned)prng_below(&prng, count);
@@ -166,9 +160,8 @@ static void test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes(
     }
 }
 
-static void test_placement_prefers_least_loaded_node(void **state)
+TEST(test_placement_prefers_least_loaded_node)
 {
-    (void)state;
     make_nodes(4, 0);
     nodes[0].replicas = nodes[1].replicas = nodes[2].replicas = 30;
     nodes[0].leaders = nodes[1].leaders = nodes[2].leaders = 10;
@@ -179,9 +172,8 @@ static void test_placement_prefers_least_loaded_node(void **state)
 }
 
 /* If a node fails, its leaderships must move to all other nodes and not to a single neighbor. */
-static void test_placement_spreads_failover_over_all_other_nodes(void **state)
+TEST(test_placement_spreads_failover_over_all_other_nodes)
 {
-    (void)state;
     enum { COUNT = 5, PARTITIONS = 200 };
     make_nodes(COUNT, 0);
     assert_int_equal(placement_assign(nodes, COUNT, 3, partitions, PARTITIONS), 0);
@@ -198,9 +190,8 @@ static void test_placement_spreads_failover_over_all_other_nodes(void **state)
     }
 }
 
-static void test_placement_uses_unavailable_nodes_last_and_not_as_leaders(void **state)
+TEST(test_placement_uses_unavailable_nodes_last_and_not_as_leaders)
 {
-    (void)state;
     make_nodes(3, 0);
     nodes[1].reserve = true;
     assert_int_equal(placement_assign(nodes, 3, 2, partitions, 20), 0);
@@ -214,9 +205,8 @@ static void test_placement_uses_unavailable_nodes_last_and_not_as_leaders(void *
     }
 }
 
-static void test_placement_with_invalid_replication_factor_is_rejected(void **state)
+TEST(test_placement_with_invalid_replication_factor_is_rejected)
 {
-    (void)state;
     make_nodes(10, 0);
     assert_int_equal(placement_assign(nodes, 3, 0, partitions, 1), ERR_INVALID_REPLICATION);
     assert_int_equal(placement_assign(nodes, 3, 4, partitions, 1), ERR_INVALID_REPLICATION);
@@ -224,9 +214,8 @@ static void test_placement_with_invalid_replication_factor_is_rejected(void **st
 }
 
 /* Node 1 is not among the nodes, like a retired one. */
-static void test_extension_prefers_new_rack_then_low_load_within_capacity(void **state)
+TEST(test_extension_prefers_new_rack_then_low_load_within_capacity)
 {
-    (void)state;
     make_nodes(5, 2); /* The racks are a, b, a, b, a. */
     nodes[1].replicas = 9;
     nodes[2].replicas = 5;
@@ -238,9 +227,8 @@ static void test_extension_prefers_new_rack_then_low_load_within_capacity(void *
     assert_false(placement_extend(nodes, 5, &target, 6));
 }
 
-static void test_placement_on_largest_cluster_is_even(void **state)
+TEST(test_placement_on_largest_cluster_is_even)
 {
-    (void)state;
     make_nodes(CLUSTER_HOSTS_MAX, 0);
     assert_int_equal(placement_assign(nodes, CLUSTER_HOSTS_MAX, 3, partitions, 2 * CLUSTER_HOSTS_MAX), 0);
     for (unsigned i = 0; i < CLUSTER_HOSTS_MAX; i++) {
@@ -249,19 +237,8 @@ static void test_placement_on_largest_cluster_is_even(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     prng_init(&prng, unit_seed());
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_placement_balances_replicas_and_leaders),
-        cmocka_unit_test(test_placement_uses_as_many_racks_as_possible),
-        cmocka_unit_test(test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes),
-        cmocka_unit_test(test_placement_prefers_least_loaded_node),
-        cmocka_unit_test(test_placement_spreads_failover_over_all_other_nodes),
-        cmocka_unit_test(test_placement_uses_unavailable_nodes_last_and_not_as_leaders),
-        cmocka_unit_test(test_placement_with_invalid_replication_factor_is_rejected),
-        cmocka_unit_test(test_extension_prefers_new_rack_then_low_load_within_capacity),
-        cmocka_unit_test(test_placement_on_largest_cluster_is_even),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

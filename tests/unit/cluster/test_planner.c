@@ -3,13 +3,11 @@
 #include "node/cluster/balancer/planner.h"
 #include "node/cluster/controller/placement.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MIB (1ULL << 20)
 #define GIB (1ULL << 30)
@@ -200,9 +198,8 @@ static void assert_target(const struct balance_partition *p, const char *expecte
 
 /* ---- optional balancing ---- */
 
-static void test_plan_for_freshly_placed_topics_copies_nothing(void **state)
+TEST(test_plan_for_freshly_placed_topics_copies_nothing)
 {
-    (void)state;
     for (unsigned nodes = 1; nodes <= 7; nodes++) {
         for (unsigned racks = 0; racks <= 3; racks++) {
             struct model m = create(nodes, racks);
@@ -219,9 +216,8 @@ static void test_plan_for_freshly_placed_topics_copies_nothing(void **state)
     }
 }
 
-static void test_plan_after_growth_copies_only_the_new_nodes_share_of_each_topic(void **state)
+TEST(test_plan_after_growth_copies_only_the_new_nodes_share_of_each_topic)
 {
-    (void)state;
     struct model m = create(3, 0);
     for (int i = 0; i < 4; i++)
         add_topic(&m, 20, 3, GIB);
@@ -238,9 +234,8 @@ static void test_plan_after_growth_copies_only_the_new_nodes_share_of_each_topic
     balance_input_free(&m.in);
 }
 
-static void test_plan_while_paused_down_or_joining_is_empty(void **state)
+TEST(test_plan_while_paused_down_or_joining_is_empty)
 {
-    (void)state;
     struct model m = create(3, 0);
     add_topic(&m, 12, 3, 0);
     add_nodes(&m, 2, 0);
@@ -257,9 +252,8 @@ static void test_plan_while_paused_down_or_joining_is_empty(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_plan_with_a_new_rack_spreads_every_partition(void **state)
+TEST(test_plan_with_a_new_rack_spreads_every_partition)
 {
-    (void)state;
     struct model m = create(4, 2);
     add_topic(&m, 12, 3, MIB);
     add_nodes(&m, 1, 0);
@@ -269,9 +263,8 @@ static void test_plan_with_a_new_rack_spreads_every_partition(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_plan_with_a_disk_over_85_percent_relieves_it_for_good(void **state)
+TEST(test_plan_with_a_disk_over_85_percent_relieves_it_for_good)
 {
-    (void)state;
     struct model m = create(4, 0);
     add_topic(&m, 40, 3, 3 * GIB);
     node(&m, 1)->disk_bytes = 100 * GIB;
@@ -280,9 +273,8 @@ static void test_plan_with_a_disk_over_85_percent_relieves_it_for_good(void **st
     balance_input_free(&m.in);
 }
 
-static void test_plan_with_a_shared_disk_full_of_other_data_still_balances(void **state)
+TEST(test_plan_with_a_shared_disk_full_of_other_data_still_balances)
 {
-    (void)state;
     struct model m = create(3, 0);
     add_topic(&m, 12, 3, 100 * MIB);
     add_nodes(&m, 1, 0);
@@ -296,9 +288,8 @@ static void test_plan_with_a_shared_disk_full_of_other_data_still_balances(void 
     balance_input_free(&m.in);
 }
 
-static void test_plan_with_uneven_bytes_exchanges_replicas(void **state)
+TEST(test_plan_with_uneven_bytes_exchanges_replicas)
 {
-    (void)state;
     struct model m = create(4, 0);
     struct balance_partition *p = add_topic(&m, 80, 1, GIB);
     for (size_t i = 0; i < 80; i++)
@@ -310,9 +301,8 @@ static void test_plan_with_uneven_bytes_exchanges_replicas(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_plan_with_no_shared_partition_passes_leaders_along_a_chain(void **state)
+TEST(test_plan_with_no_shared_partition_passes_leaders_along_a_chain)
 {
-    (void)state;
     struct model m = create(3, 0);
     struct balance_partition *p = add_topic(&m, 3, 2, 0);
     p[0].target = (struct node_set){{1, 2}, 2};
@@ -327,9 +317,8 @@ static void test_plan_with_no_shared_partition_passes_leaders_along_a_chain(void
 
 /* ---- repairs ---- */
 
-static void test_plan_for_a_retired_node_waits_for_its_successor(void **state)
+TEST(test_plan_for_a_retired_node_waits_for_its_successor)
 {
-    (void)state;
     struct model m = create(5, 0);
     add_topic(&m, 10, 3, MIB);
     retire(&m, 2);
@@ -345,9 +334,8 @@ static void test_plan_for_a_retired_node_waits_for_its_successor(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_plan_for_a_lost_node_needs_a_free_node_and_a_majority(void **state)
+TEST(test_plan_for_a_lost_node_needs_a_free_node_and_a_majority)
 {
-    (void)state;
     struct model m = create(3, 0);
     add_topic(&m, 6, 3, MIB);
     lose(&m, 3);
@@ -364,9 +352,8 @@ static void test_plan_for_a_lost_node_needs_a_free_node_and_a_majority(void **st
     balance_input_free(&m.in);
 }
 
-static void test_plan_for_a_capped_topic_grows_from_one_to_three(void **state)
+TEST(test_plan_for_a_capped_topic_grows_from_one_to_three)
 {
-    (void)state;
     struct model m = create(1, 0);
     struct balance_partition *p = add_topic(&m, 6, 1, MIB);
     for (size_t i = 0; i < 6; i++)
@@ -398,9 +385,8 @@ static void assert_redirected(struct node_set origin, struct node_set target, un
     balance_input_free(&m.in);
 }
 
-static void test_plan_for_a_move_to_a_retired_node_redirects_or_cancels_it(void **state)
+TEST(test_plan_for_a_move_to_a_retired_node_redirects_or_cancels_it)
 {
-    (void)state;
     assert_redirected((struct node_set){{1, 2, 5}, 3}, (struct node_set){{1, 2, 4}, 3}, 5, "1,2,5");
     assert_redirected((struct node_set){{1}, 1}, (struct node_set){{1, 2, 3}, 3}, 4, "1,2,4");
     assert_redirected((struct node_set){{1}, 1}, (struct node_set){{1, 2, 3}, 3}, 3, "1");
@@ -467,9 +453,8 @@ static void assert_noise_causes_no_oscillation(struct model *m)
     free(exact);
 }
 
-static void test_plans_for_random_clusters_keep_the_rules_and_end(void **state)
+TEST(test_plans_for_random_clusters_keep_the_rules_and_end)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct model m = create_random(seed, false);
         for (uint32_t id = 1; id <= m.in.node_count; id++)
@@ -483,9 +468,8 @@ static void test_plans_for_random_clusters_keep_the_rules_and_end(void **state)
     }
 }
 
-static void test_plans_for_random_clusters_without_limits_end_even(void **state)
+TEST(test_plans_for_random_clusters_without_limits_end_even)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct model m = create_random(seed, true);
         struct balance_plan plan;
@@ -517,9 +501,8 @@ static size_t time_plan(struct model *m, const char *name)
     return count;
 }
 
-static void test_plans_for_100_nodes_and_100000_partitions_end(void **state)
+TEST(test_plans_for_100_nodes_and_100000_partitions_end)
 {
-    (void)state;
     struct model m = create(90, 5);
     for (int i = 0; i < 10; i++)
         add_topic(&m, CLUSTER_PARTITIONS_MAX / 10, 3, 100 * MIB);
@@ -531,26 +514,4 @@ static void test_plans_for_100_nodes_and_100000_partitions_end(void **state)
     assert_true(time_plan(&m, "one node retired") > 0);
     assert_int_equal(time_plan(&m, "99 nodes, balanced"), 0);
     balance_input_free(&m.in);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_plan_for_freshly_placed_topics_copies_nothing),
-        cmocka_unit_test(test_plan_after_growth_copies_only_the_new_nodes_share_of_each_topic),
-        cmocka_unit_test(test_plan_while_paused_down_or_joining_is_empty),
-        cmocka_unit_test(test_plan_with_a_new_rack_spreads_every_partition),
-        cmocka_unit_test(test_plan_with_a_disk_over_85_percent_relieves_it_for_good),
-        cmocka_unit_test(test_plan_with_a_shared_disk_full_of_other_data_still_balances),
-        cmocka_unit_test(test_plan_with_uneven_bytes_exchanges_replicas),
-        cmocka_unit_test(test_plan_with_no_shared_partition_passes_leaders_along_a_chain),
-        cmocka_unit_test(test_plan_for_a_retired_node_waits_for_its_successor),
-        cmocka_unit_test(test_plan_for_a_lost_node_needs_a_free_node_and_a_majority),
-        cmocka_unit_test(test_plan_for_a_capped_topic_grows_from_one_to_three),
-        cmocka_unit_test(test_plan_for_a_move_to_a_retired_node_redirects_or_cancels_it),
-        cmocka_unit_test(test_plans_for_random_clusters_keep_the_rules_and_end),
-        cmocka_unit_test(test_plans_for_random_clusters_without_limits_end_even),
-        cmocka_unit_test(test_plans_for_100_nodes_and_100000_partitions_end),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,12 +5,10 @@
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define GIB (1ULL << 30)
 #define EACH_NODE(m, n)                                                                                      \
@@ -181,9 +179,8 @@ static void assert_each_core_has(const struct model *m, uint32_t topic, uint32_t
 
 /* ---- placement ---- */
 
-static void test_topic_is_spread_evenly_over_cores_whatever_they_hold(void **state)
+TEST(test_topic_is_spread_evenly_over_cores_whatever_they_hold)
 {
-    (void)state;
     struct model m = create(1, 8, 1);
     add_topic(&m, 5, 1, 0);
     EACH_PARTITION (&m, p)
@@ -197,9 +194,8 @@ static void test_topic_is_spread_evenly_over_cores_whatever_they_hold(void **sta
     balance_input_free(&m.in);
 }
 
-static void test_small_topics_spread_replicas_and_leaders_over_cores(void **state)
+TEST(test_small_topics_spread_replicas_and_leaders_over_cores)
 {
-    (void)state;
     for (unsigned cores = 2; cores <= 6; cores++) {
         struct model m = create(3, cores, 1);
         for (unsigned i = 0; i < 6 * cores; i++)
@@ -210,9 +206,8 @@ static void test_small_topics_spread_replicas_and_leaders_over_cores(void **stat
     }
 }
 
-static void test_factor_counts_hosts_also_while_some_are_down(void **state)
+TEST(test_factor_counts_hosts_also_while_some_are_down)
 {
-    (void)state;
     struct model m = create(3, 4, 1);
     EACH_NODE (&m, n)
         n->is_up = host_of_node(n->id) == 1;
@@ -225,9 +220,8 @@ static void test_factor_counts_hosts_also_while_some_are_down(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_capacity_of_a_host_is_that_of_its_cores(void **state)
+TEST(test_capacity_of_a_host_is_that_of_its_cores)
 {
-    (void)state;
     struct model m = create(2, 3, 1);
     EACH_NODE (&m, n)
         n->capacity = 1 + core_of_node(n->id);
@@ -238,9 +232,8 @@ static void test_capacity_of_a_host_is_that_of_its_cores(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_shares_of_hosts_are_proportional_to_their_cores(void **state)
+TEST(test_shares_of_hosts_are_proportional_to_their_cores)
 {
-    (void)state;
     for (int is_raised_later = 0; is_raised_later < 2; is_raised_later++) {
         struct model m = create(3, 1, 1);
         if (is_raised_later)
@@ -258,9 +251,8 @@ static void test_shares_of_hosts_are_proportional_to_their_cores(void **state)
 
 /* ---- the balancer ---- */
 
-static void test_new_cores_are_filled_from_their_own_hosts(void **state)
+TEST(test_new_cores_are_filled_from_their_own_hosts)
 {
-    (void)state;
     for (unsigned hosts = 1; hosts <= 5; hosts += 2) {
         struct model m = create(hosts, 1, 1);
         unsigned replicas = hosts > 1 ? 3 : 1;
@@ -277,9 +269,8 @@ static void test_new_cores_are_filled_from_their_own_hosts(void **state)
     }
 }
 
-static void test_leaving_cores_are_emptied_into_siblings_while_paused(void **state)
+TEST(test_leaving_cores_are_emptied_into_siblings_while_paused)
 {
-    (void)state;
     struct model m = create(4, 4, 1);
     add_topic(&m, 32, 3, GIB);
     add_topic(&m, 16, 1, GIB);
@@ -292,9 +283,8 @@ static void test_leaving_cores_are_emptied_into_siblings_while_paused(void **sta
     balance_input_free(&m.in);
 }
 
-static void test_move_inside_a_host_needs_disk_space_and_frees_none(void **state)
+TEST(test_move_inside_a_host_needs_disk_space_and_frees_none)
 {
-    (void)state;
     struct model m = create(1, 1, 1);
     add_topic(&m, 16, 1, 4 * GIB);
     set_cores(&m, 1, 2);
@@ -307,9 +297,8 @@ static void test_move_inside_a_host_needs_disk_space_and_frees_none(void **state
     balance_input_free(&m.in);
 }
 
-static void test_lost_host_is_not_replaced_by_a_core_of_another_replica(void **state)
+TEST(test_lost_host_is_not_replaced_by_a_core_of_another_replica)
 {
-    (void)state;
     struct model m = create(3, 4, 1);
     add_topic(&m, 12, 3, GIB);
     EACH_NODE (&m, n)
@@ -350,9 +339,8 @@ static struct model create_random(uint64_t seed, unsigned *hosts)
     return m;
 }
 
-static void test_plans_for_random_cores_end_even(void **state)
+TEST(test_plans_for_random_cores_end_even)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         unsigned hosts;
         struct model m = create_random(seed, &hosts);
@@ -363,9 +351,8 @@ static void test_plans_for_random_cores_end_even(void **state)
     }
 }
 
-static void test_plans_for_random_failures_and_limits_keep_the_rules_and_end(void **state)
+TEST(test_plans_for_random_failures_and_limits_keep_the_rules_and_end)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         unsigned hosts;
         struct model m = create_random(seed, &hosts);
@@ -419,9 +406,8 @@ static unsigned beyond_rounding(const struct model *m, uint32_t topic, bool of_l
     return sum;
 }
 
-static void test_one_more_core_does_not_attract_a_whole_topic(void **state)
+TEST(test_one_more_core_does_not_attract_a_whole_topic)
 {
-    (void)state;
     struct model m = create(3, 2, 1);
     add_topic(&m, 12, 3, 0);
     add_topic(&m, 6, 1, 0);
@@ -437,9 +423,8 @@ static void test_one_more_core_does_not_attract_a_whole_topic(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_new_topic_is_placed_in_proportion_whatever_the_totals(void **state)
+TEST(test_new_topic_is_placed_in_proportion_whatever_the_totals)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct model m = create(0, 0, seed);
         unsigned hosts = 3 + draw(&m, 3);
@@ -455,9 +440,8 @@ static void test_new_topic_is_placed_in_proportion_whatever_the_totals(void **st
     }
 }
 
-static void test_small_topics_still_fill_a_new_small_host(void **state)
+TEST(test_small_topics_still_fill_a_new_small_host)
 {
-    (void)state;
     struct model m = create(3, 4, 1);
     for (unsigned i = 0; i < 28; i++)
         add_topic(&m, 1, 3, 0);
@@ -468,9 +452,8 @@ static void test_small_topics_still_fill_a_new_small_host(void **state)
     balance_input_free(&m.in);
 }
 
-static void test_leaders_even_out_inside_hosts_that_have_their_exact_shares(void **state)
+TEST(test_leaders_even_out_inside_hosts_that_have_their_exact_shares)
 {
-    (void)state;
     static const struct node_set targets[] = {{{1, 2}, 2}, {{1, 2}, 2}, {{2, 100001}, 2}};
     struct model m = create(2, 1, 1);
     set_cores(&m, 1, 2);
@@ -483,9 +466,8 @@ static void test_leaders_even_out_inside_hosts_that_have_their_exact_shares(void
     balance_input_free(&m.in);
 }
 
-static void test_totals_take_no_topic_from_its_share_in_random_layouts(void **state)
+TEST(test_totals_take_no_topic_from_its_share_in_random_layouts)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct model m = create(0, 0, seed);
         unsigned hosts = 2 + draw(&m, 4), before[TOPICS_MAX][2];
@@ -505,27 +487,4 @@ static void test_totals_take_no_topic_from_its_share_in_random_layouts(void **st
         assert_cores_even(&m);
         balance_input_free(&m.in);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_topic_is_spread_evenly_over_cores_whatever_they_hold),
-        cmocka_unit_test(test_small_topics_spread_replicas_and_leaders_over_cores),
-        cmocka_unit_test(test_factor_counts_hosts_also_while_some_are_down),
-        cmocka_unit_test(test_capacity_of_a_host_is_that_of_its_cores),
-        cmocka_unit_test(test_shares_of_hosts_are_proportional_to_their_cores),
-        cmocka_unit_test(test_new_cores_are_filled_from_their_own_hosts),
-        cmocka_unit_test(test_leaving_cores_are_emptied_into_siblings_while_paused),
-        cmocka_unit_test(test_move_inside_a_host_needs_disk_space_and_frees_none),
-        cmocka_unit_test(test_lost_host_is_not_replaced_by_a_core_of_another_replica),
-        cmocka_unit_test(test_plans_for_random_cores_end_even),
-        cmocka_unit_test(test_plans_for_random_failures_and_limits_keep_the_rules_and_end),
-        cmocka_unit_test(test_one_more_core_does_not_attract_a_whole_topic),
-        cmocka_unit_test(test_new_topic_is_placed_in_proportion_whatever_the_totals),
-        cmocka_unit_test(test_small_topics_still_fill_a_new_small_host),
-        cmocka_unit_test(test_leaders_even_out_inside_hosts_that_have_their_exact_shares),
-        cmocka_unit_test(test_totals_take_no_topic_from_its_share_in_random_layouts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,29 +3,30 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define COSTLY "^(\\w+\\.)*$"
 
 static struct metadata *m;
 static uint64_t sequence;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     m = metadata_create();
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     metadata_destroy(m);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static uint64_t add_queue(const char *name)
 {
@@ -101,10 +102,9 @@ static int64_t max_length(const char *queue)
     return metadata_queue(m, "/", queue)->settings.max_length;
 }
 
-static void test_slice_matches_few_names_against_the_costliest_patterns(void **state)
+TEST(test_slice_matches_few_names_against_the_costliest_patterns)
 {
     enum { QUEUES = 300, PATTERNS = 11 };
-    (void)state;
     put("0", "", POLICY_QUEUES, "1");
     for (char name[] = "a"; name[0] < 'a' + PATTERNS; name[0]++)
         put(name, COSTLY, POLICY_QUEUES, "2");
@@ -121,10 +121,9 @@ static void test_slice_matches_few_names_against_the_costliest_patterns(void **s
     assert_int_equal(metadata_queue_by_id(m, QUEUES)->settings.max_length, QUEUE_NO_LIMIT);
 }
 
-static void test_many_queues_get_many_ordinary_policies(void **state)
+TEST(test_many_queues_get_many_ordinary_policies)
 {
     enum { QUEUES = 10000, POLICIES = 100 };
-    (void)state;
     add_queues("team%u.orders.%u", QUEUES);
     for (unsigned i = 0; i < POLICIES; i++) {
         char name[16], pattern[32];
@@ -144,10 +143,9 @@ static void test_many_queues_get_many_ordinary_policies(void **state)
     assert_int_equal(metadata_policy(m, "/", "!", false)->queue_count, QUEUES);
 }
 
-static void test_changes_during_a_refresh_reach_every_queue(void **state)
+TEST(test_changes_during_a_refresh_reach_every_queue)
 {
     enum { QUEUES = 4000 };
-    (void)state;
     add_queues("%u.%u", QUEUES);
     put("b", "", POLICY_QUEUES, "1");
     put("a", "^1", POLICY_QUEUES, "2");
@@ -170,11 +168,10 @@ static void test_changes_during_a_refresh_reach_every_queue(void **state)
                      m->queues->queues.count);
 }
 
-static void test_routing_refreshes_a_stale_exchange(void **state)
+TEST(test_routing_refreshes_a_stale_exchange)
 {
     const char *key = "0.0";
     struct routing routing = {0};
-    (void)state;
     add_queues("%u.%u", 4000);
     put("q", "", POLICY_QUEUES, "1"); /* The refresh leaves the exchanges behind. */
     put("e", "", POLICY_EXCHANGES, "");
@@ -186,16 +183,4 @@ static void test_routing_refreshes_a_stale_exchange(void **state)
     assert_int_equal(routing.count, 1);
     routing_close(&routing);
     finish();
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_slice_matches_few_names_against_the_costliest_patterns),
-        TEST(test_many_queues_get_many_ordinary_policies),
-        TEST(test_changes_during_a_refresh_reach_every_queue),
-        TEST(test_routing_refreshes_a_stale_exchange),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,6 +26,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, fixture_close);
+
 static const struct metadata *metadata_on(uint32_t id)
 {
     return cluster_metadata(cluster_of(f, id));
@@ -58,9 +60,8 @@ static void create_transient(uint32_t id, const char *name, uint64_t session_id)
 
 /* ---- storage ---- */
 
-static void test_queue_with_own_storage_has_a_hidden_topic(void **state)
+TEST(test_queue_with_own_storage_has_a_hidden_topic)
 {
-    (void)state;
     uint64_t topics_version = metadata_version_without_queues(metadata_on(3));
     assert_int_equal(create("q", SETTINGS({"partitions", "3"})), 0);
     const struct metadata *m = metadata_on(3);
@@ -87,9 +88,8 @@ static void test_queue_with_own_storage_has_a_hidden_topic(void **state)
     RUN_UNTIL(f, was_erased(&f->nodes[2], log_id));
 }
 
-static void test_attached_queue_follows_its_topic(void **state)
+TEST(test_attached_queue_follows_its_topic)
 {
-    (void)state;
     assert_int_equal(create("q", SETTINGS({"topic", "t"})), ERR_UNKNOWN_TOPIC);
     assert_int_equal(create("q", SETTINGS({"topic", OFFSETS_TOPIC})), ERR_INVALID_TOPIC);
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
@@ -109,9 +109,8 @@ static void test_attached_queue_follows_its_topic(void **state)
     assert_true(f->nodes[0].queues_version > before && queue_on(1, "q") == NULL);
 }
 
-static void test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_gone(void **state)
+TEST(test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_gone)
 {
-    (void)state;
     assert_int_equal(create_on(f, 1, "t", 1, NODES), 0);
     assert_int_equal(create("q", SETTINGS({"topic", "t"})), 0);
     cluster_of(f, 1)->options.default_replicas = 1;
@@ -123,9 +122,8 @@ static void test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_go
     assert_int_equal(queue_on(1, "q")->inbox->wanted_replicas, NODES);
 }
 
-static void test_alter_with_an_invalid_result_changes_nothing(void **state)
+TEST(test_alter_with_an_invalid_result_changes_nothing)
 {
-    (void)state;
     assert_int_equal(create("q", SETTINGS({"ttl", "1s"}, {"rate", "5"})), 0);
     uint64_t id = o.op.queue_id;
     cluster_alter_queue(cluster_of(f, 1), &o.op, id, SETTINGS({"rate", "6"}, {"backoff-min", "1h"}), on_done);
@@ -141,14 +139,13 @@ static void test_alter_with_an_invalid_result_changes_nothing(void **state)
 
 /* ---- batches ---- */
 
-static void test_burst_of_changes_shares_commands_and_spreads_leaders(void **state)
+TEST(test_burst_of_changes_shares_commands_and_spreads_leaders)
 {
     enum { COUNT = 900, UNPLACEABLE = 7 };
     struct operation *ops = memory_zalloc(COUNT * sizeof *ops);
     unsigned leaders[NODES + 1] = {0};
     uint64_t entries = f->world.last;
     char name[16];
-    (void)state;
     for (unsigned i = 0; i < COUNT; i++) {
         const struct queue_spec spec = {"/", name, &(struct queue_setting){"replicas", "4"},
                                         .setting_count = i == UNPLACEABLE};
@@ -169,10 +166,9 @@ static void test_burst_of_changes_shares_commands_and_spreads_leaders(void **sta
     free(ops);
 }
 
-static void test_batch_with_a_lost_response_is_applied_once(void **state)
+TEST(test_batch_with_a_lost_response_is_applied_once)
 {
     struct operation created = {0}, again = {0};
-    (void)state;
     f->world.lose_responses = 1;
     start_transient(&created, 1, "q", 0);
     start_transient(&again, 1, "q", 0);
@@ -183,9 +179,8 @@ static void test_batch_with_a_lost_response_is_applied_once(void **state)
     assert_null(queue_on(1, "q"));
 }
 
-static void test_change_waits_for_a_slow_node_but_not_for_a_frozen_one(void **state)
+TEST(test_change_waits_for_a_slow_node_but_not_for_a_frozen_one)
 {
-    (void)state;
     f->world.held_node = 3;
     start_transient(&o, 1, "q", 0);
     fake_world_run(&f->world, PEER_WAIT_MS / 2);
@@ -201,19 +196,17 @@ static void test_change_waits_for_a_slow_node_but_not_for_a_frozen_one(void **st
     assert_non_null(queue_on(3, "q"));
 }
 
-static void test_operations_without_a_controller_fail(void **state)
+TEST(test_operations_without_a_controller_fail)
 {
-    (void)state;
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
     assert_int_equal(create("q", NULL, 0), ERR_LEADER_NOT_AVAILABLE);
     cluster_catch_up(cluster_of(f, 1), &o.op, on_done);
     assert_int_equal(await_operation(f, &o), ERR_TIMED_OUT);
 }
 
-static void test_close_completes_every_pending_operation(void **state)
+TEST(test_close_completes_every_pending_operation)
 {
     struct operation ops[3] = {0};
-    (void)state;
     f->world.held_node = 3;
     start_transient(&ops[0], 1, "committed", 0);
     fake_world_run(&f->world, 10);
@@ -226,9 +219,8 @@ static void test_close_completes_every_pending_operation(void **state)
 
 /* ---- transient queues ---- */
 
-static void test_transient_queues_end_with_their_session_or_process(void **state)
+TEST(test_transient_queues_end_with_their_session_or_process)
 {
-    (void)state;
     create_transient(1, "shared", 0);
     create_transient(1, "seven", 7);
     create_transient(1, "eight", 8);
@@ -276,14 +268,13 @@ static void assert_snapshot_round_trips(void)
     bytes_close(&again);
 }
 
-static void test_snapshot_restores_every_kind_of_definition(void **state)
+TEST(test_snapshot_restores_every_kind_of_definition)
 {
     struct cluster *c = cluster_of(f, 1);
     const struct exchange_meta exchange = {
         "v", "e", EXCHANGE_TOPIC, true, true, "", .declaration = {(const unsigned char *)"d", 1}};
     const struct binding_meta binding = {
         "amq.topic", "e", true, "#", &(struct record_header){"", 0, NULL, 0}, 1};
-    (void)state;
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
     assert_int_equal(create("own", SETTINGS({"partitions", "2"})), 0);
     assert_int_equal(create("attached", SETTINGS({"topic", "t"})), 0);
@@ -306,7 +297,7 @@ static void test_snapshot_restores_every_kind_of_definition(void **state)
     assert_true(queue_on(3, "own")->changed > before);
 }
 
-static void test_snapshot_restores_group_settings(void **state)
+TEST_WITH(test_snapshot_restores_group_settings, fixture_open, fixture_close)
 {
     f = *state;
     cluster_alter_group(cluster_of(f, 1), &o.op, "g", &(struct queue_setting){"name", "value"}, 1,
@@ -316,13 +307,12 @@ static void test_snapshot_restores_group_settings(void **state)
     assert_snapshot_round_trips();
 }
 
-static void test_bindings_beyond_the_limit_are_rejected(void **state)
+TEST(test_bindings_beyond_the_limit_are_rejected)
 {
     enum { ROUND = 1000 };
     static struct operation ops[ROUND];
     char key[16];
     const struct binding_meta binding = {"amq.direct", "q", .routing_key = key};
-    (void)state;
     create_transient(1, "q", 0);
     for (unsigned i = 0; i < limit_value(NULL, LIMIT_BINDINGS); i++) {
         snprintf(key, sizeof key, "%06u", i);
@@ -339,12 +329,11 @@ static void test_bindings_beyond_the_limit_are_rejected(void **state)
     assert_non_null(strstr(o.error.message, "limit bindings is reached (200000"));
 }
 
-static void test_definitions_beyond_the_size_limits_are_rejected(void **state)
+TEST(test_definitions_beyond_the_size_limits_are_rejected)
 {
     static const unsigned char large[QUEUE_CHANGE_BYTES_MAX];
     char name[16] = "e";
     struct exchange_meta exchange = {"/", name, EXCHANGE_DIRECT, .declaration = {large, sizeof large}};
-    (void)state;
     cluster_create_exchange(cluster_of(f, 1), &o.op, &exchange, on_done);
     assert_int_equal(await_operation(f, &o), ERR_TOO_LARGE);
     exchange.declaration.size -= 100;
@@ -355,26 +344,4 @@ static void test_definitions_beyond_the_size_limits_are_rejected(void **state)
     } while (await_operation(f, &o) == 0);
     assert_int_equal(o.op.status, ERR_TOO_LARGE);
     assert_int_equal(count - 1, limit_value(NULL, LIMIT_STORED_DEFINITION_BYTES) / sizeof large);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
-    const struct CMUnitTest tests[] = {
-        TEST(test_queue_with_own_storage_has_a_hidden_topic),
-        TEST(test_attached_queue_follows_its_topic),
-        TEST(test_inbox_starts_with_fewer_replicas_than_its_topic_if_a_node_is_gone),
-        TEST(test_alter_with_an_invalid_result_changes_nothing),
-        TEST(test_burst_of_changes_shares_commands_and_spreads_leaders),
-        TEST(test_batch_with_a_lost_response_is_applied_once),
-        TEST(test_change_waits_for_a_slow_node_but_not_for_a_frozen_one),
-        TEST(test_operations_without_a_controller_fail),
-        TEST(test_close_completes_every_pending_operation),
-        TEST(test_transient_queues_end_with_their_session_or_process),
-        TEST(test_snapshot_restores_every_kind_of_definition),
-        cmocka_unit_test_setup_teardown(test_snapshot_restores_group_settings, fixture_open, fixture_close),
-        TEST(test_bindings_beyond_the_limit_are_rejected),
-        TEST(test_definitions_beyond_the_size_limits_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,6 +23,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, fixture_close);
+
 static const struct metadata *metadata(void)
 {
     return cluster_metadata(cluster_of(f, 3));
@@ -84,10 +86,9 @@ static const char *route_headers(const struct record_header *headers, size_t cou
     return route_input((struct routing_input){"/", "amq.headers", &(const char *){""}, 1, .record = &record});
 }
 
-static void test_direct_and_fanout_reach_each_queue_once(void **state)
+TEST(test_direct_and_fanout_reach_each_queue_once)
 {
     static const char *const keys[] = {"k2", "k", "b", "k"};
-    (void)state;
     bind_queue("amq.direct", "k", "a");
     bind_queue("amq.direct", "k2", "a");
     bind_queue("amq.direct", "k2", "b");
@@ -136,12 +137,11 @@ static void random_words(struct words *w)
         w->count = 0;
 }
 
-static void test_topic_routing_agrees_with_the_definition(void **state)
+TEST(test_topic_routing_agrees_with_the_definition)
 {
     enum { PATTERNS = 300, KEYS = 2000 };
     static struct words patterns[PATTERNS];
     char name[16], expected[8192];
-    (void)state;
     for (unsigned i = 0; i < PATTERNS; i++) {
         random_words(&patterns[i]);
         snprintf(name, sizeof name, "%u", i);
@@ -159,10 +159,9 @@ static void test_topic_routing_agrees_with_the_definition(void **state)
 }
 
 /* A matcher that backtracks would not finish. */
-static void test_topic_pattern_with_many_wildcards_finishes(void **state)
+TEST(test_topic_pattern_with_many_wildcards_finishes)
 {
     char pattern[QUEUE_NAME_MAX + 1] = "", key[QUEUE_NAME_MAX + 1] = "", dots[QUEUE_NAME_MAX + 1] = "";
-    (void)state;
     for (unsigned i = 0; i < 63; i++) {
         strcat(pattern, "#.a.");
         strcat(key, "a.a.");
@@ -178,9 +177,8 @@ static void test_topic_pattern_with_many_wildcards_finishes(void **state)
 
 /* ---- headers ---- */
 
-static void test_headers_match_by_mode(void **state)
+TEST(test_headers_match_by_mode)
 {
-    (void)state;
     add_binding((struct binding_meta){"amq.headers", "all", false, "",
                                       LIST(HEADER("a", "1"), {"b", 1, NULL, 0}, HEADER("x-c", "3"))});
     add_binding((struct binding_meta){"amq.headers", "any", false, "",
@@ -197,7 +195,7 @@ static void test_headers_match_by_mode(void **state)
     assert_string_equal(route_headers(LIST(HEADER("x-match", "any-with-x"))), "");
 }
 
-static void test_binding_arguments_in_another_order_are_the_same_binding(void **state)
+TEST(test_binding_arguments_in_another_order_are_the_same_binding)
 {
     const struct binding_meta first = {"amq.headers", "q", false, "",
                                        LIST(HEADER("a", "1"), HEADER("b", ""))};
@@ -205,7 +203,6 @@ static void test_binding_arguments_in_another_order_are_the_same_binding(void **
                                         LIST(HEADER("b", ""), HEADER("a", "1"))};
     const struct binding_meta other = {"amq.headers", "q", false, "",
                                        LIST({"b", 1, NULL, 0}, HEADER("a", "1"))};
-    (void)state;
     add_binding(first);
     add_binding(second);
     assert_int_equal(metadata_definition_counts(metadata()).bindings, 1);
@@ -218,9 +215,8 @@ static void test_binding_arguments_in_another_order_are_the_same_binding(void **
 
 /* ---- graphs ---- */
 
-static void test_cycles_and_alternates_are_followed_once(void **state)
+TEST(test_cycles_and_alternates_are_followed_once)
 {
-    (void)state;
     add_exchange((struct exchange_meta){.name = "a", .type = EXCHANGE_DIRECT, .alternate = "b"});
     add_exchange((struct exchange_meta){.name = "b", .type = EXCHANGE_DIRECT, .alternate = "a"});
     add_exchange((struct exchange_meta){.name = "c", .type = EXCHANGE_DIRECT, .alternate = ""});
@@ -245,9 +241,8 @@ static const char *route_delayed(const char *exchange, const struct record_heade
     return route_input((struct routing_input){"/", exchange, &(const char *){"k"}, 1, .record = &record});
 }
 
-static void test_delayed_exchange_delays_once_wherever_it_stands(void **state)
+TEST(test_delayed_exchange_delays_once_wherever_it_stands)
 {
-    (void)state;
     add_exchange((struct exchange_meta){.name = "later", .type = EXCHANGE_FANOUT, .is_delayed = true});
     add_exchange((struct exchange_meta){.name = "twice", .type = EXCHANGE_TOPIC, .is_delayed = true});
     add_exchange((struct exchange_meta){.name = "front", .type = EXCHANGE_FANOUT});
@@ -279,18 +274,16 @@ static void test_delayed_exchange_delays_once_wherever_it_stands(void **state)
 }
 
 /* Earlier versions stored nothing else. */
-static void test_declaration_alone_makes_an_exchange_delayed(void **state)
+TEST(test_declaration_alone_makes_an_exchange_delayed)
 {
     static const unsigned char table[] = "\x04typeS\0\0\0\x11x-delayed-message";
-    (void)state;
     add_exchange((struct exchange_meta){
         .name = "old", .type = EXCHANGE_FANOUT, .declaration = {table, sizeof table - 1}});
     assert_true(metadata_exchange(metadata(), "/", "old")->is_delayed);
 }
 
-static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
+TEST(test_auto_delete_exchanges_end_with_their_last_binding)
 {
-    (void)state;
     add_exchange((struct exchange_meta){.name = "outer", .type = EXCHANGE_FANOUT, .auto_delete = true});
     add_exchange((struct exchange_meta){.name = "inner", .type = EXCHANGE_FANOUT, .auto_delete = true});
     add_exchange((struct exchange_meta){.name = "unbound", .type = EXCHANGE_FANOUT, .auto_delete = true});
@@ -314,7 +307,7 @@ static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
     assert_int_equal(metadata_definition_counts(metadata()).bytes, 0);
 }
 
-static void test_selectors_route_behind_another_exchange(void **state)
+TEST_WITH(test_selectors_route_behind_another_exchange, fixture_open, fixture_close)
 {
     f = *state;
     add_exchange((struct exchange_meta){.name = "jms", .type = EXCHANGE_SELECTOR});
@@ -349,9 +342,8 @@ static unsigned spread_keys(char places[HASHED_KEYS], char queue)
     return count;
 }
 
-static void test_consistent_hash_follows_weights_and_moves_only_affected_keys(void **state)
+TEST(test_consistent_hash_follows_weights_and_moves_only_affected_keys)
 {
-    (void)state;
     char before[HASHED_KEYS], after[HASHED_KEYS], restored[HASHED_KEYS];
     add_exchange((struct exchange_meta){.name = "hash", .type = EXCHANGE_CONSISTENT_HASH});
     assert_string_equal(route("hash", "key"), "");
@@ -376,9 +368,8 @@ static void test_consistent_hash_follows_weights_and_moves_only_affected_keys(vo
     assert_int_equal(await_operation(f, &o), ERR_INVALID_ARGUMENT);
 }
 
-static void test_consistent_hash_of_header_is_the_same_after_a_snapshot(void **state)
+TEST(test_consistent_hash_of_header_is_the_same_after_a_snapshot)
 {
-    (void)state;
     struct metadata *copy = metadata_create();
     struct bytes snapshot = {0};
     struct routing routing = {0};
@@ -405,25 +396,4 @@ static void test_consistent_hash_of_header_is_the_same_after_a_snapshot(void **s
     routing_close(&routing);
     bytes_close(&snapshot);
     metadata_destroy(copy);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
-    const struct CMUnitTest tests[] = {
-        TEST(test_direct_and_fanout_reach_each_queue_once),
-        TEST(test_topic_routing_agrees_with_the_definition),
-        TEST(test_topic_pattern_with_many_wildcards_finishes),
-        TEST(test_headers_match_by_mode),
-        TEST(test_binding_arguments_in_another_order_are_the_same_binding),
-        TEST(test_consistent_hash_follows_weights_and_moves_only_affected_keys),
-        TEST(test_consistent_hash_of_header_is_the_same_after_a_snapshot),
-        TEST(test_cycles_and_alternates_are_followed_once),
-        TEST(test_delayed_exchange_delays_once_wherever_it_stands),
-        TEST(test_declaration_alone_makes_an_exchange_delayed),
-        TEST(test_auto_delete_exchanges_end_with_their_last_binding),
-        cmocka_unit_test_setup_teardown(test_selectors_route_behind_another_exchange, fixture_open,
-                                        fixture_close),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -107,7 +107,9 @@ static void report_voters(struct fixture *f, struct replica_list voters)
 
 /* ---- moves ---- */
 
-static void test_move_with_lost_response_sets_target_and_pin_once(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_move_with_lost_response_sets_target_and_pin_once)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1, 2), 1), 0);
@@ -125,7 +127,7 @@ static void test_move_with_lost_response_sets_target_and_pin_once(void **state)
     assert_int_equal(partition(f, 0)->move->started_ms, started_ms);
 }
 
-static void test_change_of_one_partition_does_not_revisit_the_others(void **state)
+TEST(test_change_of_one_partition_does_not_revisit_the_others)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 20, NODES), 0);
@@ -136,7 +138,7 @@ static void test_change_of_one_partition_does_not_revisit_the_others(void **stat
     assert_int_equal(f->world.placements, NODES);
 }
 
-static void test_cancel_after_two_moves_restores_first_target_and_pin(void **state)
+TEST(test_cancel_after_two_moves_restores_first_target_and_pin)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
@@ -150,7 +152,7 @@ static void test_cancel_after_two_moves_restores_first_target_and_pin(void **sta
     assert_true(partition(f, 0)->is_pinned);
 }
 
-static void test_cancel_with_leaving_origin_keeps_added_replica(void **state)
+TEST(test_cancel_with_leaving_origin_keeps_added_replica)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1, 3), 1), 0);
@@ -161,7 +163,7 @@ static void test_cancel_with_leaving_origin_keeps_added_replica(void **state)
     assert_nodes(partition_target(partition(f, 0)), "1,2");
 }
 
-static void test_batch_with_invalid_changes_applies_valid_ones(void **state)
+TEST(test_batch_with_invalid_changes_applies_valid_ones)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 2, 1), 0);
@@ -181,7 +183,7 @@ static void test_batch_with_invalid_changes_applies_valid_ones(void **state)
     assert_int_equal(partition_target(partition(f, 0)).count, 1);
 }
 
-static void test_move_to_unusable_nodes_is_rejected(void **state)
+TEST(test_move_to_unusable_nodes_is_rejected)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
@@ -208,7 +210,7 @@ static enum move_problem problem_after(struct fixture *f, struct tracked_move mo
     return problem;
 }
 
-static void test_move_without_progress_reports_its_cause(void **state)
+TEST(test_move_without_progress_reports_its_cause)
 {
     struct fixture *f = *state;
     const struct tracked_move idle = {.total_bytes = 1 << 30};
@@ -229,7 +231,7 @@ static void test_move_without_progress_reports_its_cause(void **state)
 
 /* ---- the replication factor ---- */
 
-static void test_higher_factor_keeps_replicas_and_evens_out_nodes(void **state)
+TEST(test_higher_factor_keeps_replicas_and_evens_out_nodes)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, (struct replica_list[]){NODES_OF(1), NODES_OF(1)}, 2), 0);
@@ -245,7 +247,7 @@ static void test_higher_factor_keeps_replicas_and_evens_out_nodes(void **state)
     assert_int_equal(partition(f, 2)->replica_count, 2);
 }
 
-static void test_lower_factor_drops_dead_node_and_keeps_leader(void **state)
+TEST(test_lower_factor_drops_dead_node_and_keeps_leader)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(3, 1, 2), 1), 0);
@@ -258,7 +260,7 @@ static void test_lower_factor_drops_dead_node_and_keeps_leader(void **state)
     assert_nodes(partition_target(partition(f, 0)), "2");
 }
 
-static void test_lower_factor_during_move_keeps_leader_instead_of_new_node(void **state)
+TEST(test_lower_factor_during_move_keeps_leader_instead_of_new_node)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
@@ -270,7 +272,7 @@ static void test_lower_factor_during_move_keeps_leader_instead_of_new_node(void 
     assert_null(partition(f, 0)->move);
 }
 
-static void test_lower_factor_during_move_does_not_return_to_leaving_node(void **state)
+TEST(test_lower_factor_during_move_does_not_return_to_leaving_node)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(3, 1), 1), 0);
@@ -281,7 +283,7 @@ static void test_lower_factor_during_move_does_not_return_to_leaving_node(void *
     assert_nodes(partition_target(partition(f, 0)), "1");
 }
 
-static void test_retired_replica_may_stay_but_is_dropped_first(void **state)
+TEST(test_retired_replica_may_stay_but_is_dropped_first)
 {
     struct fixture *f = *state;
     Flotilla__RetireNodes body = FLOTILLA__RETIRE_NODES__INIT;
@@ -299,7 +301,7 @@ static void test_retired_replica_may_stay_but_is_dropped_first(void **state)
     assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 3, 2)), ERR_INVALID_ARGUMENT);
 }
 
-static void test_factor_below_min_insync_replicas_is_rejected(void **state)
+TEST(test_factor_below_min_insync_replicas_is_rejected)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -311,7 +313,7 @@ static void test_factor_below_min_insync_replicas_is_rejected(void **state)
     assert_int_equal(set_factor(f, 2), 0);
 }
 
-static void test_own_factor_follows_moves_that_change_the_size(void **state)
+TEST(test_own_factor_follows_moves_that_change_the_size)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, &NODES_OF(1, 2, 3), 1), 0);
@@ -329,7 +331,7 @@ static void test_own_factor_follows_moves_that_change_the_size(void **state)
     assert_int_equal(partition(f, 0)->own_factor, 0);
 }
 
-static void test_shrink_keeps_own_factor_apart_from_that_of_topic(void **state)
+TEST(test_shrink_keeps_own_factor_apart_from_that_of_topic)
 {
     struct fixture *f = *state;
     struct operation o = {0};
@@ -344,7 +346,7 @@ static void test_shrink_keeps_own_factor_apart_from_that_of_topic(void **state)
 
 /* ---- new partitions ---- */
 
-static void test_new_topic_avoids_leaving_node_and_records_wanted_factor(void **state)
+TEST(test_new_topic_avoids_leaving_node_and_records_wanted_factor)
 {
     struct fixture *f = *state;
     start_leaving(f, 3);
@@ -360,7 +362,7 @@ static void test_new_topic_avoids_leaving_node_and_records_wanted_factor(void **
     assert_int_equal(topic_on(f, 1, "t")->wanted_replicas, 0);
 }
 
-static void test_topic_with_two_replicas_gets_three(void **state)
+TEST(test_topic_with_two_replicas_gets_three)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 2), 0);
@@ -373,7 +375,7 @@ static void test_topic_with_two_replicas_gets_three(void **state)
     assert_nodes(partition_target(partition(f, 1)), "3,1,2");
 }
 
-static void test_assignment_is_validated_and_pinned(void **state)
+TEST(test_assignment_is_validated_and_pinned)
 {
     struct fixture *f = *state;
     assert_int_equal(create_assigned(f, (struct replica_list[]){NODES_OF(1), NODES_OF(2, 3)}, 2),
@@ -392,7 +394,7 @@ static void test_assignment_is_validated_and_pinned(void **state)
 }
 
 /* All partition replicas of node 3 are behind, and the reason for its unreadiness counts them. */
-static void test_added_replica_affects_readiness_only_once_it_votes(void **state)
+TEST(test_added_replica_affects_readiness_only_once_it_votes)
 {
     struct fixture *f = *state;
     char before[200], during[200], after[200];
@@ -407,30 +409,4 @@ static void test_added_replica_affects_readiness_only_once_it_votes(void **state
     RUN_UNTIL(f, topic_on(f, 3, "t")->partitions[0].move == NULL);
     assert_false(cluster_ready(cluster_of(f, 3), after, sizeof after));
     assert_string_not_equal(after, before);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_move_with_lost_response_sets_target_and_pin_once),
-        WITH_CLUSTER(test_change_of_one_partition_does_not_revisit_the_others),
-        WITH_CLUSTER(test_cancel_after_two_moves_restores_first_target_and_pin),
-        WITH_CLUSTER(test_cancel_with_leaving_origin_keeps_added_replica),
-        WITH_CLUSTER(test_batch_with_invalid_changes_applies_valid_ones),
-        WITH_CLUSTER(test_move_to_unusable_nodes_is_rejected),
-        WITH_CLUSTER(test_move_without_progress_reports_its_cause),
-        WITH_CLUSTER(test_higher_factor_keeps_replicas_and_evens_out_nodes),
-        WITH_CLUSTER(test_lower_factor_drops_dead_node_and_keeps_leader),
-        WITH_CLUSTER(test_lower_factor_during_move_keeps_leader_instead_of_new_node),
-        WITH_CLUSTER(test_lower_factor_during_move_does_not_return_to_leaving_node),
-        WITH_CLUSTER(test_retired_replica_may_stay_but_is_dropped_first),
-        WITH_CLUSTER(test_factor_below_min_insync_replicas_is_rejected),
-        WITH_CLUSTER(test_own_factor_follows_moves_that_change_the_size),
-        WITH_CLUSTER(test_shrink_keeps_own_factor_apart_from_that_of_topic),
-        WITH_CLUSTER(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
-        WITH_CLUSTER(test_topic_with_two_replicas_gets_three),
-        WITH_CLUSTER(test_assignment_is_validated_and_pinned),
-        WITH_CLUSTER(test_added_replica_affects_readiness_only_once_it_votes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,9 @@ static struct fixture *with_archive(void **state)
     return *state;
 }
 
-static void test_remote_storage_without_archive_is_rejected(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_remote_storage_without_archive_is_rejected)
 {
     struct fixture *f = *state;
     change(f, CREATE, "t", ON, "needs a bucket");
@@ -51,7 +53,7 @@ static void test_remote_storage_without_archive_is_rejected(void **state)
     change(f, ALTER, "t", ON "local.retention.ms", "needs a bucket");
 }
 
-static void test_local_limit_above_total_is_rejected(void **state)
+TEST(test_local_limit_above_total_is_rejected)
 {
     struct fixture *f = with_archive(state);
     change(f, CREATE, "t", ON "retention.ms=10 local.retention.ms=11", "must not exceed retention.ms=10");
@@ -68,7 +70,7 @@ static void test_local_limit_above_total_is_rejected(void **state)
     change(f, ALTER, "t", "retention.ms", "must not exceed");
 }
 
-static void test_topic_that_must_stay_local_is_rejected_in_both_directions(void **state)
+TEST(test_topic_that_must_stay_local_is_rejected_in_both_directions)
 {
     struct fixture *f = with_archive(state);
     static const char *const obstacles[][3] = {
@@ -88,7 +90,7 @@ static void test_topic_that_must_stay_local_is_rejected_in_both_directions(void 
     change(f, ALTER, OFFSETS_TOPIC, ON, "an internal topic");
 }
 
-static void test_turning_off_needs_explicit_choice(void **state)
+TEST(test_turning_off_needs_explicit_choice)
 {
     struct fixture *f = with_archive(state);
     change(f, CREATE, "t", ON "local.retention.ms=1000", NULL);
@@ -103,7 +105,7 @@ static void test_turning_off_needs_explicit_choice(void **state)
 }
 
 /* A node that lacks `archive` can become the controller of a cluster that has remote records. */
-static void test_turning_off_on_controller_without_archive_needs_confirmation(void **state)
+TEST(test_turning_off_on_controller_without_archive_needs_confirmation)
 {
     struct fixture *f = with_archive(state);
     struct operation o = {0};
@@ -119,16 +121,4 @@ static void test_turning_off_on_controller_without_archive_needs_confirmation(vo
         cluster_of(f, id)->has_archive = false;
     change(f, ALTER, "t", "remote.storage.enable=false cleanup.policy=compact", "confirm");
     change(f, ALTER, "t", "remote.storage.enable=false remote.log.delete.on.disable=true", NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_remote_storage_without_archive_is_rejected),
-        WITH_CLUSTER(test_local_limit_above_total_is_rejected),
-        WITH_CLUSTER(test_topic_that_must_stay_local_is_rejected_in_both_directions),
-        WITH_CLUSTER(test_turning_off_needs_explicit_choice),
-        WITH_CLUSTER(test_turning_off_on_controller_without_archive_needs_confirmation),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

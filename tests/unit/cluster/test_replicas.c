@@ -4,7 +4,9 @@
 #include "proto/error.h"
 #include <string.h>
 
-static void test_replica_starts_are_limited_and_failures_are_retried(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(test_replica_starts_are_limited_and_failures_are_retried)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -40,7 +42,7 @@ static bool is_ready(struct fixture *f, uint32_t id, const char *reason_unless)
     return ready;
 }
 
-static void test_node_stays_ready_during_leader_changes(void **state)
+TEST(test_node_stays_ready_during_leader_changes)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 6, 3), 0);
@@ -62,7 +64,7 @@ static void test_node_stays_ready_during_leader_changes(void **state)
 }
 
 /* Creating a topic must not make a node unready. */
-static void test_new_replicas_affect_readiness_only_after_catching_up(void **state)
+TEST(test_new_replicas_affect_readiness_only_after_catching_up)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 1, "?"));
@@ -78,7 +80,7 @@ static void test_new_replicas_affect_readiness_only_after_catching_up(void **sta
     assert_true(is_ready(f, 1, "?"));
 }
 
-static void test_node_is_not_ready_after_losing_majority(void **state)
+TEST(test_node_is_not_ready_after_losing_majority)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 1, "?"));
@@ -94,7 +96,7 @@ static void test_node_is_not_ready_after_losing_majority(void **state)
 }
 
 /* A surviving log can name a learner whose move the recovered metadata has lost. */
-static void test_forced_recovery_stops_waiting_for_a_connected_node_without_a_replica(void **state)
+TEST(test_forced_recovery_stops_waiting_for_a_connected_node_without_a_replica)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -110,7 +112,7 @@ static void test_forced_recovery_stops_waiting_for_a_connected_node_without_a_re
 
 /* A failed replica is closed and reopened without being erased, unless its topic is deleted in the
  * meantime. */
-static void test_corrupt_replica_is_reopened(void **state)
+TEST(test_corrupt_replica_is_reopened)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -136,7 +138,7 @@ static void test_corrupt_replica_is_reopened(void **state)
     assert_int_equal(n->running_count, OFFSETS_PARTITIONS);
 }
 
-static void test_replica_deleted_during_failed_start_is_erased(void **state)
+TEST(test_replica_deleted_during_failed_start_is_erased)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -153,7 +155,7 @@ static void test_replica_deleted_during_failed_start_is_erased(void **state)
 }
 
 /* While the metadata is being reloaded, missing topics must not be treated as deleted. */
-static void test_metadata_reload_erases_no_replica(void **state)
+TEST(test_metadata_reload_erases_no_replica)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -175,7 +177,7 @@ static void test_metadata_reload_erases_no_replica(void **state)
 /* Replicas of partitions that existed before the node rejoined are marked as wiped, because the old disk may
  * have held them. Newer partitions and single-replica partitions are not marked. The fake journal starts
  * empty, like a new disk. */
-static void test_replicas_on_replaced_disk_are_marked_wiped_before_start(void **state)
+TEST(test_replicas_on_replaced_disk_are_marked_wiped_before_start)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -198,7 +200,7 @@ static void test_replicas_on_replaced_disk_are_marked_wiped_before_start(void **
 }
 
 /* The backoff grows with each failure, but the reconciler never stops retrying. */
-static void test_repeatedly_failing_replica_is_reopened_with_backoff(void **state)
+TEST(test_repeatedly_failing_replica_is_reopened_with_backoff)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -222,7 +224,7 @@ static void test_repeatedly_failing_replica_is_reopened_with_backoff(void **stat
     assert_non_null(find_running(n, raft_group_id));
 }
 
-static void test_corrupt_metadata_replica_is_reopened(void **state)
+TEST(test_corrupt_metadata_replica_is_reopened)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -241,7 +243,7 @@ static void test_corrupt_metadata_replica_is_reopened(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 2);
 }
 
-static void test_existing_topics_stay_visible_while_metadata_reloads(void **state)
+TEST(test_existing_topics_stay_visible_while_metadata_reloads)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "before", 1, 3), 0);
@@ -258,7 +260,7 @@ static void test_existing_topics_stay_visible_while_metadata_reloads(void **stat
 
 /* A deposed controller that rolls back a change of the members is reloaded before it learns of its new role.
  */
-static void test_metadata_of_deposed_controller_stays_current_while_it_reloads(void **state)
+TEST(test_metadata_of_deposed_controller_stays_current_while_it_reloads)
 {
     struct fixture *f = *state;
     uint32_t controller = cluster_controller(cluster_of(f, 1));
@@ -270,7 +272,7 @@ static void test_metadata_of_deposed_controller_stays_current_while_it_reloads(v
     fake_world_commit(&f->world);
 }
 
-static void test_node_is_not_ready_while_failed_replica_closes(void **state)
+TEST(test_node_is_not_ready_while_failed_replica_closes)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 3, "?"));
@@ -280,7 +282,7 @@ static void test_node_is_not_ready_while_failed_replica_closes(void **state)
 }
 
 /* After a failed sync, the contents of the disk are unknown, so reopening would be unsafe. */
-static void test_metadata_replica_stays_closed_after_disk_error(void **state)
+TEST(test_metadata_replica_stays_closed_after_disk_error)
 {
     struct fixture *f = *state;
     fake_world_fail(&f->world, 3, ERR_IO);
@@ -289,7 +291,7 @@ static void test_metadata_replica_stays_closed_after_disk_error(void **state)
 }
 
 /* Each of the three nodes closes at a different step of the reopen. */
-static void test_node_can_close_while_metadata_replica_reopens(void **state)
+TEST(test_node_can_close_while_metadata_replica_reopens)
 {
     struct fixture *f = *state;
     unsigned steps[NODES] = {1, 2, 5};
@@ -304,7 +306,7 @@ static void test_node_can_close_while_metadata_replica_reopens(void **state)
 }
 
 /* The node starts so that an operator can inspect it, and it recovers once space is available. */
-static void test_node_with_full_disk_starts_and_recovers(void **state)
+TEST(test_node_with_full_disk_starts_and_recovers)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[2];
@@ -321,7 +323,7 @@ static void test_node_with_full_disk_starts_and_recovers(void **state)
     assert_int_equal(n->erased_count, 0);
 }
 
-static void test_orphan_scan_erases_only_deleted_partitions(void **state)
+TEST(test_orphan_scan_erases_only_deleted_partitions)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
@@ -363,13 +365,13 @@ static void assert_restarted_replicas_wait_for_controller(struct fixture *f)
 
 /* Without a controller, the node cannot know whether its metadata predates a deletion that it has already
  * carried out. The fake journal has no state for any replica, as after an erasure. */
-static void test_replica_without_local_state_waits_for_current_metadata(void **state)
+TEST(test_replica_without_local_state_waits_for_current_metadata)
 {
     assert_restarted_replicas_wait_for_controller(*state);
 }
 
 /* Older metadata may name a voter that has since erased its replica, and so never responds to the survey. */
-static void test_force_recovered_replica_waits_for_current_metadata(void **state)
+TEST(test_force_recovered_replica_waits_for_current_metadata)
 {
     struct fixture *f = *state;
     fake_node(&f->world, 1)->journal_state = (struct journal_group){.term = 1, .mark = JOURNAL_MARK_RECOVER};
@@ -378,7 +380,7 @@ static void test_force_recovered_replica_waits_for_current_metadata(void **state
 
 /* A crash while the replica was being erased leaves its state without its files. It would continue with an
  * empty log, and report the deleted records as lost. */
-static void test_only_replica_waits_for_current_metadata(void **state)
+TEST(test_only_replica_waits_for_current_metadata)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -395,7 +397,7 @@ static void test_only_replica_waits_for_current_metadata(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 1);
 }
 
-static void test_deleted_partition_is_removed_from_leader_table(void **state)
+TEST(test_deleted_partition_is_removed_from_leader_table)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
@@ -407,7 +409,7 @@ static void test_deleted_partition_is_removed_from_leader_table(void **state)
 
 /* At startup no client is writing to the node yet, so it can open more replicas concurrently without delaying
  * writes. */
-static void test_existing_replicas_open_with_higher_concurrency_than_new_ones(void **state)
+TEST(test_existing_replicas_open_with_higher_concurrency_than_new_ones)
 {
     struct fixture *f = *state;
     struct test_node *n = &f->nodes[0];
@@ -423,34 +425,4 @@ static void test_existing_replicas_open_with_higher_concurrency_than_new_ones(vo
         fake_world_run(&f->world, 10);
     }
     assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 100);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_replica_starts_are_limited_and_failures_are_retried),
-        WITH_CLUSTER(test_node_stays_ready_during_leader_changes),
-        WITH_CLUSTER(test_new_replicas_affect_readiness_only_after_catching_up),
-        WITH_CLUSTER(test_node_is_not_ready_after_losing_majority),
-        WITH_CLUSTER(test_forced_recovery_stops_waiting_for_a_connected_node_without_a_replica),
-        WITH_CLUSTER(test_corrupt_replica_is_reopened),
-        WITH_CLUSTER(test_replica_deleted_during_failed_start_is_erased),
-        WITH_CLUSTER(test_metadata_reload_erases_no_replica),
-        WITH_CLUSTER(test_replicas_on_replaced_disk_are_marked_wiped_before_start),
-        WITH_CLUSTER(test_repeatedly_failing_replica_is_reopened_with_backoff),
-        WITH_CLUSTER(test_corrupt_metadata_replica_is_reopened),
-        WITH_CLUSTER(test_metadata_of_deposed_controller_stays_current_while_it_reloads),
-        WITH_CLUSTER(test_existing_topics_stay_visible_while_metadata_reloads),
-        WITH_CLUSTER(test_node_is_not_ready_while_failed_replica_closes),
-        WITH_CLUSTER(test_metadata_replica_stays_closed_after_disk_error),
-        WITH_CLUSTER(test_node_can_close_while_metadata_replica_reopens),
-        WITH_CLUSTER(test_node_with_full_disk_starts_and_recovers),
-        WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
-        WITH_CLUSTER(test_replica_without_local_state_waits_for_current_metadata),
-        WITH_CLUSTER(test_force_recovered_replica_waits_for_current_metadata),
-        WITH_CLUSTER(test_only_replica_waits_for_current_metadata),
-        WITH_CLUSTER(test_deleted_partition_is_removed_from_leader_table),
-        WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

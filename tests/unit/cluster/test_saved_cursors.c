@@ -5,30 +5,28 @@
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LIFETIME_MS = 100, VERSION = 7, USERS_PER_SCOPE = 100000 };
 
 static struct metadata *m;
 static Flotilla__PutSavedCursor change; /* The template for put. */
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     m = metadata_create();
     flotilla__put_saved_cursor__init(&change);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     metadata_destroy(m);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static int put(uint64_t user, uint64_t consumer)
 {
@@ -47,9 +45,8 @@ static bool has(const struct metadata *in, uint64_t user, uint64_t consumer)
     return metadata_saved_cursor(in, &(Flotilla__SavedCursor){.user = user, .consumer = consumer}) != NULL;
 }
 
-static void test_change_of_another_version_is_rejected(void **state)
+TEST(test_change_of_another_version_is_rejected)
 {
-    (void)state;
     assert_int_equal(put(1, 1), 0);
     change.deletes = true;
     change.expected_version = VERSION + 1;
@@ -61,9 +58,8 @@ static void test_change_of_another_version_is_rejected(void **state)
     assert_false(has(m, 1, 1));
 }
 
-static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void **state)
+TEST(test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor)
 {
-    (void)state;
     assert_int_equal(put(0, 0), 0);
     for (uint64_t i = 0; i < limit_value(NULL, LIMIT_USER_SAVED_CURSORS); i++) {
         change.time_ms = i == 5 ? 1 : 2;
@@ -78,9 +74,8 @@ static void test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor(void
     assert_true(has(m, 0, 0) && !has(m, 1, 5));
 }
 
-static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void **state)
+TEST(test_full_table_accepts_a_saved_cursor_once_another_has_expired)
 {
-    (void)state;
     for (uint64_t user = 0; user < limit_value(NULL, LIMIT_SAVED_CURSORS); user++)
         assert_int_equal(put(user, 0), 0);
     assert_int_equal(put(0, 1), ERR_TOO_LARGE);
@@ -89,9 +84,8 @@ static void test_full_table_accepts_a_saved_cursor_once_another_has_expired(void
     assert_int_equal(m->queues->saved_cursors.count, limit_value(NULL, LIMIT_SAVED_CURSORS));
 }
 
-static void test_users_of_a_scope_have_one_limit(void **state)
+TEST(test_users_of_a_scope_have_one_limit)
 {
-    (void)state;
     for (uint64_t i = 0; i < limit_value(NULL, LIMIT_USER_SAVED_CURSORS); i++)
         assert_int_equal(put(USERS_PER_SCOPE + i, 0), 0);
     assert_int_equal(put(USERS_PER_SCOPE, 1), ERR_TOO_LARGE);
@@ -101,29 +95,14 @@ static void test_users_of_a_scope_have_one_limit(void **state)
     assert_int_equal(put(USERS_PER_SCOPE, 1), 0);
 }
 
-static void test_snapshot_keeps_saved_cursors(void **state)
+TEST(test_snapshot_keeps_saved_cursors)
 {
     struct metadata *copy = metadata_create();
     Flotilla__QueuesSnapshot snapshot;
-    (void)state;
     assert_int_equal(put(1, 2), 0);
     queues_pack_init(&snapshot, m->queues);
     assert_int_equal(queue_tables_restore(copy, &snapshot), 0);
     assert_true(has(copy, 1, 2));
     queues_pack_close(&snapshot);
     metadata_destroy(copy);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_change_of_another_version_is_rejected, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_user_at_its_limit_evicts_only_its_own_expired_saved_cursor,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_full_table_accepts_a_saved_cursor_once_another_has_expired,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_users_of_a_scope_have_one_limit, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_snapshot_keeps_saved_cursors, set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

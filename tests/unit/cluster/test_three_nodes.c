@@ -1,11 +1,8 @@
 /* Tests three nodes in one process on the real consensus layer, with loopback connections and logs in a
  * temporary directory. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/cluster/cluster.h"
 #include "node/env/linux/production.h"
@@ -449,6 +446,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* ---- operations ---- */
 
 struct operation {
@@ -486,7 +485,7 @@ static uint32_t controller(struct fixture *f, uint32_t asked)
 
 /* ---- tests ---- */
 
-static void test_topic_creation_change_and_deletion_reach_all_nodes(void **state)
+TEST(test_topic_creation_change_and_deletion_reach_all_nodes)
 {
     struct fixture *f = *state;
     uint32_t asked = controller(f, 1) % NODES + 1; /* Choose a node other than the controller. */
@@ -516,7 +515,7 @@ static void test_topic_creation_change_and_deletion_reach_all_nodes(void **state
     }
 }
 
-static void test_stopped_controller_is_replaced_and_catches_up_after_restart(void **state)
+TEST(test_stopped_controller_is_replaced_and_catches_up_after_restart)
 {
     struct fixture *f = *state;
     uint32_t dead = controller(f, 1);
@@ -559,7 +558,7 @@ static void on_transferred(void *data, unsigned still_leads)
     *(unsigned *)data = still_leads;
 }
 
-static void test_planned_stop_transfers_partition_and_controller_leadership(void **state)
+TEST(test_planned_stop_transfers_partition_and_controller_leadership)
 {
     struct fixture *f = *state;
     uint32_t leaving = controller(f, 1);
@@ -573,7 +572,7 @@ static void test_planned_stop_transfers_partition_and_controller_leadership(void
     RUN_UNTIL(f, leads_nothing(f, other, leaving, "t") && controller(f, other) != leaving);
 }
 
-static void test_drain_moves_leaderships_and_undrain_restores_them(void **state)
+TEST(test_drain_moves_leaderships_and_undrain_restores_them)
 {
     struct fixture *f = *state;
     create(f, 1, "t", 9);
@@ -588,16 +587,4 @@ static void test_drain_moves_leaderships_and_undrain_restores_them(void **state)
     cluster_drain_node(cluster_of(f, 1), &o.op, 2, false, on_done);
     RUN_UNTIL(f, o.is_done);
     RUN_UNTIL(f, !leads_nothing(f, 1, 2, "t"));
-}
-
-int main(void)
-{
-#define WITH_NODES(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        WITH_NODES(test_topic_creation_change_and_deletion_reach_all_nodes),
-        WITH_NODES(test_stopped_controller_is_replaced_and_catches_up_after_restart),
-        WITH_NODES(test_planned_stop_transfers_partition_and_controller_leadership),
-        WITH_NODES(test_drain_moves_leaderships_and_undrain_restores_them),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

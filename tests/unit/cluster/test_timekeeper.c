@@ -1,10 +1,8 @@
 /* Runs the timekeepers of several hosts against each other, without a network. */
 #include "node/cluster/clock/timekeeper.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { HOSTS_MAX = 5, TICK_MS = 500, MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
 
@@ -104,9 +102,8 @@ static bool times_are_off_by(int64_t ms, int64_t within_ms)
     return steps == 0;
 }
 
-static void test_wrong_minority_has_no_effect_whichever_hosts_are_down(void **state)
+TEST(test_wrong_minority_has_no_effect_whichever_hosts_are_down)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         for (unsigned up = 1; up < 1u << 5; up++) {
             found(5);
@@ -119,9 +116,8 @@ static void test_wrong_minority_has_no_effect_whichever_hosts_are_down(void **st
     }
 }
 
-static void test_one_of_two_clocks_cannot_move_the_time(void **state)
+TEST(test_one_of_two_clocks_cannot_move_the_time)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         found(2);
         hosts[0].error_ms = *e;
@@ -130,9 +126,8 @@ static void test_one_of_two_clocks_cannot_move_the_time(void **state)
     }
 }
 
-static void test_new_cluster_waits_for_a_majority_that_agrees(void **state)
+TEST(test_new_cluster_waits_for_a_majority_that_agrees)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         create(3);
         hosts[0].error_ms = *e;
@@ -144,9 +139,8 @@ static void test_new_cluster_waits_for_a_majority_that_agrees(void **state)
     }
 }
 
-static void test_wiped_host_takes_the_time_of_a_single_peer(void **state)
+TEST(test_wiped_host_takes_the_time_of_a_single_peer)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         found(3);
         hosts[2].is_up = false;
@@ -156,9 +150,8 @@ static void test_wiped_host_takes_the_time_of_a_single_peer(void **state)
     }
 }
 
-static void test_outage_is_measured_by_a_running_machine_or_a_known_error(void **state)
+TEST(test_outage_is_measured_by_a_running_machine_or_a_known_error)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         for (int reboots = 0; reboots < 2; reboots++) {
             found(3);
@@ -173,9 +166,8 @@ static void test_outage_is_measured_by_a_running_machine_or_a_known_error(void *
     }
 }
 
-static void test_outage_in_doubt_is_decided_by_a_voter_that_starts_later(void **state)
+TEST(test_outage_in_doubt_is_decided_by_a_voter_that_starts_later)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         for (unsigned size = 3; size <= HOSTS_MAX; size += 2) {
             found(size);
@@ -191,9 +183,8 @@ static void test_outage_in_doubt_is_decided_by_a_voter_that_starts_later(void **
     }
 }
 
-static void test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter(void **state)
+TEST(test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         found(3);
         stop_all(3 * HOUR_MS, true);
@@ -208,9 +199,8 @@ static void test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter(
     }
 }
 
-static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void **state)
+TEST(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         int64_t lag_ms = *e < 0 && *e > -MINUTE_MS ? -*e : 0;
         found(3);
@@ -227,9 +217,8 @@ static void test_outage_in_doubt_is_never_too_long_and_ends_without_a_step(void 
     }
 }
 
-static void test_clock_before_the_saved_time_does_not_shorten_a_long_outage(void **state)
+TEST(test_clock_before_the_saved_time_does_not_shorten_a_long_outage)
 {
-    (void)state;
     found(3);
     stop_all(2 * HOUR_MS, true);
     hosts[0].error_ms = -3 * HOUR_MS;
@@ -237,9 +226,8 @@ static void test_clock_before_the_saved_time_does_not_shorten_a_long_outage(void
     assert_true(times_are_off_by(0, 0));
 }
 
-static void test_step_of_all_clocks_is_slewed_across_restarts(void **state)
+TEST(test_step_of_all_clocks_is_slewed_across_restarts)
 {
-    (void)state;
     for (unsigned size = 1; size <= 3; size++) {
         for (int64_t step_ms = -MINUTE_MS; step_ms <= MINUTE_MS; step_ms += 2 * MINUTE_MS) {
             found(size);
@@ -258,9 +246,8 @@ static void test_step_of_all_clocks_is_slewed_across_restarts(void **state)
     }
 }
 
-static void test_drift_is_cancelled_and_slow_samples_move_nothing(void **state)
+TEST(test_drift_is_cancelled_and_slow_samples_move_nothing)
 {
-    (void)state;
     found(3);
     round_trip_ms = 3000;
     run(MINUTE_MS);
@@ -273,10 +260,9 @@ static void test_drift_is_cancelled_and_slow_samples_move_nothing(void **state)
     assert_true(times_are_off_by(0, TICK_MS / 5));
 }
 
-static void test_start_with_a_late_response_takes_a_clock_that_it_confirms(void **state)
+TEST(test_start_with_a_late_response_takes_a_clock_that_it_confirms)
 {
     enum { DELAY_MS = 1000 };
-    (void)state;
     for (int64_t error_ms = -HOUR_MS; error_ms <= HOUR_MS; error_ms += HOUR_MS) {
         struct host *h = &hosts[0];
         found(3);
@@ -316,9 +302,8 @@ static int64_t error_after_slow_round_trip(int64_t response_ms)
     return report_of(h).time_ms - true_ms;
 }
 
-static void test_start_with_a_slow_round_trip_ignores_one_wrong_clock(void **state)
+TEST(test_start_with_a_slow_round_trip_ignores_one_wrong_clock)
 {
-    (void)state;
     FOR_EACH_ERROR (e) {
         for (unsigned wrong = 0; wrong <= 2; wrong += 2) {
             for (int64_t response_ms = 0; response_ms <= 1000; response_ms += 1000) {
@@ -332,9 +317,8 @@ static void test_start_with_a_slow_round_trip_ignores_one_wrong_clock(void **sta
     }
 }
 
-static void test_paused_machine_rejoins_the_others(void **state)
+TEST(test_paused_machine_rejoins_the_others)
 {
-    (void)state;
     found(3);
     hosts[0].is_up = false;
     run(HOUR_MS);
@@ -346,32 +330,9 @@ static void test_paused_machine_rejoins_the_others(void **state)
     assert_true(times_are_off_by(0, 0));
 }
 
-static void test_report_with_absurd_time_is_invalid(void **state)
+TEST(test_report_with_absurd_time_is_invalid)
 {
-    (void)state;
     assert_true(clock_report_is_valid(&(struct clock_report){.clock_ms = HOUR_MS}));
     assert_false(clock_report_is_valid(&(struct clock_report){.clock_ms = INT64_MAX}));
     assert_false(clock_report_is_valid(&(struct clock_report){.time_ms = INT64_MIN}));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_wrong_minority_has_no_effect_whichever_hosts_are_down),
-        cmocka_unit_test(test_one_of_two_clocks_cannot_move_the_time),
-        cmocka_unit_test(test_new_cluster_waits_for_a_majority_that_agrees),
-        cmocka_unit_test(test_wiped_host_takes_the_time_of_a_single_peer),
-        cmocka_unit_test(test_outage_is_measured_by_a_running_machine_or_a_known_error),
-        cmocka_unit_test(test_outage_in_doubt_is_decided_by_a_voter_that_starts_later),
-        cmocka_unit_test(test_outage_in_doubt_is_decided_by_the_successor_of_a_removed_voter),
-        cmocka_unit_test(test_outage_in_doubt_is_never_too_long_and_ends_without_a_step),
-        cmocka_unit_test(test_clock_before_the_saved_time_does_not_shorten_a_long_outage),
-        cmocka_unit_test(test_step_of_all_clocks_is_slewed_across_restarts),
-        cmocka_unit_test(test_drift_is_cancelled_and_slow_samples_move_nothing),
-        cmocka_unit_test(test_start_with_a_late_response_takes_a_clock_that_it_confirms),
-        cmocka_unit_test(test_start_with_a_slow_round_trip_ignores_one_wrong_clock),
-        cmocka_unit_test(test_paused_machine_rejoins_the_others),
-        cmocka_unit_test(test_report_with_absurd_time_is_invalid),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

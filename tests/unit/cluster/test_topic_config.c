@@ -1,19 +1,15 @@
 /* Tests the parsing and validation of topic settings and topic names. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/cluster/metadata/metadata.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <string.h>
 
-static void test_defaults_match_documentation(void **state)
+TEST(test_defaults_match_documentation)
 {
-    (void)state;
     struct topic_config config;
     topic_config_defaults(&config);
     assert_int_equal(config.retention_ms, 7 * 24 * 3600 * INT64_C(1000));
@@ -26,9 +22,8 @@ static void test_defaults_match_documentation(void **state)
     assert_false(config.log_append_time);
 }
 
-static void test_every_default_value_is_accepted(void **state)
+TEST(test_every_default_value_is_accepted)
 {
-    (void)state;
     struct topic_config defaults;
     struct topic_config config;
     struct error error;
@@ -43,9 +38,8 @@ static void test_every_default_value_is_accepted(void **state)
     assert_true(topic_config_equal(&config, &defaults));
 }
 
-static void test_valid_value_updates_config(void **state)
+TEST(test_valid_value_updates_config)
 {
-    (void)state;
     struct topic_config config;
     struct error error;
     topic_config_defaults(&config);
@@ -69,9 +63,8 @@ struct rejection {
     const char *expected_text;
 };
 
-static void test_invalid_value_is_rejected_with_reason(void **state)
+TEST(test_invalid_value_is_rejected_with_reason)
 {
-    (void)state;
     static const struct rejection rejections[] = {
         {"retention.ms", "-2", "-1 to 9223372036854775807"},
         {"retention.ms", "99999999999999999999", "out of range"},
@@ -113,9 +106,8 @@ static void test_invalid_value_is_rejected_with_reason(void **state)
 }
 
 /* The values cover the range limits and the spellings that Kafka 4.3 accepts. */
-static void test_values_that_kafka_allows_are_accepted(void **state)
+TEST(test_values_that_kafka_allows_are_accepted)
 {
-    (void)state;
     static const char *const legal[][2] = {
         {"cleanup.policy", " delete , compact,delete"},
         {"compression.type", " gzip"},
@@ -164,9 +156,8 @@ static void assert_resolved(const char *current, enum topic_config_operation ope
     assert_string_equal(result, expected);
 }
 
-static void test_list_append_and_subtract_yield_complete_list(void **state)
+TEST(test_list_append_and_subtract_yield_complete_list)
 {
-    (void)state;
     assert_resolved(NULL, TOPIC_CONFIG_APPEND, "0:1", "0:1");
     assert_resolved("0:1, 0:2", TOPIC_CONFIG_APPEND, "0:2,0:3, 0:3", "0:1,0:2,0:3");
     assert_resolved("0:1,0:11,0:2", TOPIC_CONFIG_SUBTRACT, "0:1,9:9", "0:11,0:2");
@@ -181,9 +172,8 @@ static void test_list_append_and_subtract_yield_complete_list(void **state)
     assert_non_null(strstr(error.message, "too long"));
 }
 
-static void test_topic_name_check_accepts_only_valid_names(void **state)
+TEST(test_topic_name_check_accepts_only_valid_names)
 {
-    (void)state;
     char longest[TOPIC_NAME_MAX + 2];
     memset(longest, 'a', sizeof longest);
     longest[TOPIC_NAME_MAX] = '\0';
@@ -197,18 +187,4 @@ static void test_topic_name_check_accepts_only_valid_names(void **state)
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         assert_int_equal(topic_name_check(wrong[i]), ERR_INVALID_TOPIC);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_defaults_match_documentation),
-        cmocka_unit_test(test_every_default_value_is_accepted),
-        cmocka_unit_test(test_valid_value_updates_config),
-        cmocka_unit_test(test_invalid_value_is_rejected_with_reason),
-        cmocka_unit_test(test_values_that_kafka_allows_are_accepted),
-        cmocka_unit_test(test_list_append_and_subtract_yield_complete_list),
-        cmocka_unit_test(test_topic_name_check_accepts_only_valid_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,10 @@
 /* Tests the choice of the metadata log's voters, with examples and with a randomized model. */
 #include "node/base/prng.h"
 #include "node/cluster/nodes/voter_plan.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES_MAX = 12, STEPS_MAX = 60 };
 
@@ -92,77 +90,67 @@ static const char *settle(struct model *m)
         assert_string_equal(settle(&m), steps);                                                              \
     } while (0)
 
-static void test_plan_joining_nodes_become_learners_only(void **state)
+TEST(test_plan_joining_nodes_become_learners_only)
 {
-    (void)state;
     ASSERT_STEPS("V N< N<", "+2 +3");
 }
 
-static void test_plan_sole_voter_waits_for_two_ready_learners(void **state)
+TEST(test_plan_sole_voter_waits_for_two_ready_learners)
 {
-    (void)state;
     ASSERT_STEPS("V L", "");
     ASSERT_STEPS("V L L?", "");
     ASSERT_STEPS("V L L", "^2 ^3");
 }
 
-static void test_plan_growing_cluster_stops_at_five_voters(void **state)
+TEST(test_plan_growing_cluster_stops_at_five_voters)
 {
-    (void)state;
     ASSERT_STEPS("V V V L", "");
     ASSERT_STEPS("V V V L L L L", "^4 ^5");
 }
 
-static void test_plan_lost_voter_is_replaced_before_it_is_removed(void **state)
+TEST(test_plan_lost_voter_is_replaced_before_it_is_removed)
 {
-    (void)state;
     ASSERT_STEPS("V V V? L", "");
     ASSERT_STEPS("V V V! L?", "");
     ASSERT_STEPS("V V V! L", "^4 -3 +3");
 }
 
-static void test_plan_retired_members_are_removed(void **state)
+TEST(test_plan_retired_members_are_removed)
 {
-    (void)state;
     ASSERT_STEPS("V V V Lx", "-4");
     ASSERT_STEPS("V V Vx L", "^4 -3");
     ASSERT_STEPS("V V Vx L?", "-3");
 }
 
-static void test_plan_leaving_leader_transfers_first(void **state)
+TEST(test_plan_leaving_leader_transfers_first)
 {
-    (void)state;
     ASSERT_STEPS("V> V V L", "^4 @2 -1 +1");
     ASSERT_STEPS("V> L", "^2 @2 -1 +1");
 }
 
-static void test_plan_shrinking_cluster_keeps_three_or_two_voters(void **state)
+TEST(test_plan_shrinking_cluster_keeps_three_or_two_voters)
 {
-    (void)state;
     ASSERT_STEPS("V V V V V>", "-5 +5 -4 +4");
     ASSERT_STEPS("V V V>", "-3 +3");
     ASSERT_STEPS("V V>", "-2 +2");
 }
 
-static void test_plan_leaving_voter_stays_while_the_majority_needs_it(void **state)
+TEST(test_plan_leaving_voter_stays_while_the_majority_needs_it)
 {
-    (void)state;
     ASSERT_STEPS("V V? V>", "");
     ASSERT_STEPS("V V V> L?", "");
 }
 
-static void test_plan_voters_spread_over_racks(void **state)
+TEST(test_plan_voters_spread_over_racks)
 {
-    (void)state;
     ASSERT_STEPS("Va La Lb Lc", "^3 ^4");
     ASSERT_STEPS("Va Va Vb Lc", "^4 -2 +2");
     ASSERT_STEPS("Va Va Vb Lb", "");
     ASSERT_STEPS("Va Va Vb? Lc", "");
 }
 
-static void test_plan_founders_keep_their_votes_until_the_nodes_change(void **state)
+TEST(test_plan_founders_keep_their_votes_until_the_nodes_change)
 {
-    (void)state;
     struct model m;
     parse(&m, "V V V V V V V!");
     m.view.is_as_founded = true;
@@ -171,9 +159,8 @@ static void test_plan_founders_keep_their_votes_until_the_nodes_change(void **st
     assert_string_equal(settle(&m), "-7 +7 -6 +6");
 }
 
-static void test_plan_further_cores_only_learn(void **state)
+TEST(test_plan_further_cores_only_learn)
 {
-    (void)state;
     ASSERT_STEPS("V N* N* N* N*", "+2 +3 +4 +5");
     ASSERT_STEPS("V V V! L* L*", "");
     struct model m;
@@ -182,9 +169,8 @@ static void test_plan_further_cores_only_learn(void **state)
     assert_string_equal(settle(&m), "");
 }
 
-static void test_plan_core_that_took_over_passes_its_vote_on(void **state)
+TEST(test_plan_core_that_took_over_passes_its_vote_on)
 {
-    (void)state;
     ASSERT_STEPS("V* L L*", "^2 @2 -1 +1");
 }
 
@@ -224,9 +210,8 @@ static void assert_ideal(const struct model *m, unsigned active)
     }
 }
 
-static void test_plan_random_clusters_settle_safely_and_ideally(void **state)
+TEST(test_plan_random_clusters_settle_safely_and_ideally)
 {
-    (void)state;
     struct prng prng;
     prng_init(&prng, 78);
     for (unsigned run = 0; run < 50000; run++) {
@@ -245,24 +230,4 @@ static void test_plan_random_clusters_settle_safely_and_ideally(void **state)
         if (active > 0)
             assert_ideal(&m, active);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_plan_joining_nodes_become_learners_only),
-        cmocka_unit_test(test_plan_sole_voter_waits_for_two_ready_learners),
-        cmocka_unit_test(test_plan_growing_cluster_stops_at_five_voters),
-        cmocka_unit_test(test_plan_lost_voter_is_replaced_before_it_is_removed),
-        cmocka_unit_test(test_plan_retired_members_are_removed),
-        cmocka_unit_test(test_plan_leaving_leader_transfers_first),
-        cmocka_unit_test(test_plan_shrinking_cluster_keeps_three_or_two_voters),
-        cmocka_unit_test(test_plan_leaving_voter_stays_while_the_majority_needs_it),
-        cmocka_unit_test(test_plan_voters_spread_over_racks),
-        cmocka_unit_test(test_plan_founders_keep_their_votes_until_the_nodes_change),
-        cmocka_unit_test(test_plan_further_cores_only_learn),
-        cmocka_unit_test(test_plan_core_that_took_over_passes_its_vote_on),
-        cmocka_unit_test(test_plan_random_clusters_settle_safely_and_ideally),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

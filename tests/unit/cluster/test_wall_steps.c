@@ -1,17 +1,14 @@
 #include "node/cluster/clock/wall_steps.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MINUTE = 60 * 1000, HOUR = 60 * MINUTE };
 
 static const int64_t start_ms = INT64_C(1800000000000);
 
-static void test_age_omits_a_step_forward(void **state)
+TEST(test_age_omits_a_step_forward)
 {
-    (void)state;
     struct wall_steps steps = {0};
     const int64_t woke_ms = start_ms + 8 * HOUR, now_ms = woke_ms + HOUR;
     wall_steps_add(&steps, woke_ms, 8 * HOUR, 0);
@@ -24,9 +21,8 @@ static void test_age_omits_a_step_forward(void **state)
     assert_false(wall_steps_went_back(&steps));
 }
 
-static void test_nothing_is_too_old_after_any_two_steps(void **state)
+TEST(test_nothing_is_too_old_after_any_two_steps)
 {
-    (void)state;
     static const int64_t sizes_ms[] = {-8 * HOUR, -10 * MINUTE, 10 * MINUTE, 8 * HOUR};
     enum { MINUTES = 90 };
     for (unsigned pair = 0; pair < 16; pair++) {
@@ -55,9 +51,8 @@ struct stamp {
     int64_t timestamp_ms, written_ms;
 };
 
-static void test_records_expire_on_a_machine_that_sleeps_every_night(void **state)
+TEST(test_records_expire_on_a_machine_that_sleeps_every_night)
 {
-    (void)state;
     struct wall_steps steps = {0};
     const int64_t day_ms = 24 * HOUR, awake_ms = 8 * HOUR;
     for (int64_t day = 1; day <= STEPS; day++) {
@@ -88,9 +83,8 @@ static void assert_none_is_too_old(const struct wall_steps *steps, struct stamp 
     }
 }
 
-static void test_nothing_is_too_old_after_many_steps(void **state)
+TEST(test_nothing_is_too_old_after_many_steps)
 {
-    (void)state;
     for (unsigned seed = 0; seed < 20; seed++) {
         static struct stamp stamps[STAMPS];
         struct wall_steps steps = {0};
@@ -108,15 +102,4 @@ static void test_nothing_is_too_old_after_many_steps(void **state)
             assert_none_is_too_old(&steps, now, stamps, count);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_age_omits_a_step_forward),
-        cmocka_unit_test(test_nothing_is_too_old_after_any_two_steps),
-        cmocka_unit_test(test_records_expire_on_a_machine_that_sleeps_every_night),
-        cmocka_unit_test(test_nothing_is_too_old_after_many_steps),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,15 +6,13 @@
 #include "node/env/linux/production.h"
 #include "proto/error.h"
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { ARGUMENTS_MAX = 16 };
 
@@ -56,9 +54,8 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
 #define PEERS         "1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9294"
 
-static void test_empty_configuration_uses_defaults(void **state)
+TEST(test_empty_configuration_uses_defaults)
 {
-    (void)state;
     struct load l;
     load_ok(&l, "", "");
     assert_int_equal(l.config.node_id, 1);
@@ -74,9 +71,8 @@ static void test_empty_configuration_uses_defaults(void **state)
     assert_string_equal(l.config.cluster_id, ""); /* config_identify chooses it. */
 }
 
-static void test_flags_of_each_type_are_parsed(void **state)
+TEST(test_flags_of_each_type_are_parsed)
 {
-    (void)state;
     struct load l;
     load_ok(&l,
             "--node-id|2|--peers=" PEERS "|--heartbeat|20ms|--election-timeout|2s|--memory-bytes|512MiB|"
@@ -95,9 +91,8 @@ static void test_flags_of_each_type_are_parsed(void **state)
     assert_string_equal(l.config.rack, "a b");
 }
 
-static void test_listen_and_advertise_hosts_are_derived_from_peer_list(void **state)
+TEST(test_listen_and_advertise_hosts_are_derived_from_peer_list)
 {
-    (void)state;
     struct load l;
     load_ok(&l, "--node-id|2|--peers|1@ten:9292,2@eleven:9292", "FLOTILLA_INSECURE=true");
     assert_string_equal(l.config.listen_host, "0.0.0.0");
@@ -119,9 +114,8 @@ static void identify(struct load *l, const char *arguments)
     env_destroy(env);
 }
 
-static void test_cluster_id_is_derived_from_peer_list(void **state)
+TEST(test_cluster_id_is_derived_from_peer_list)
 {
-    (void)state;
     struct load a, b, c;
     identify(&a, "--node-id|1|--peers|" PEERS);
     identify(&b, "--node-id|3|--peers|3@127.0.0.1:9294,1@127.0.0.1:9292,2@127.0.0.1:9293");
@@ -133,9 +127,8 @@ static void test_cluster_id_is_derived_from_peer_list(void **state)
     assert_string_equal(a.config.cluster_id, "mine");
 }
 
-static void test_join_is_parsed_and_selects_the_hosts(void **state)
+TEST(test_join_is_parsed_and_selects_the_hosts)
 {
-    (void)state;
     struct load l;
     load_ok(&l, "--replaces|3", "FLOTILLA_JOIN=127.0.0.1:9292, [::1]:9293");
     assert_int_equal(l.config.join_count, 2);
@@ -244,9 +237,8 @@ static const struct {
     {"--config|a|--config|b", "", "\"config\" is set twice"},
 };
 
-static void test_invalid_settings_are_rejected_with_a_reason(void **state)
+TEST(test_invalid_settings_are_rejected_with_a_reason)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(mistakes) / sizeof(mistakes[0]); i++) {
         struct load l;
         load(&l, mistakes[i].arguments, mistakes[i].environment);
@@ -256,9 +248,8 @@ static void test_invalid_settings_are_rejected_with_a_reason(void **state)
     }
 }
 
-static void test_unrelated_environment_variables_are_ignored(void **state)
+TEST(test_unrelated_environment_variables_are_ignored)
 {
-    (void)state;
     struct load l;
     load_ok(
         &l, "",
@@ -281,9 +272,8 @@ static void with_file(struct load *l, const char *text, const char *flags, const
     unlink(path);
 }
 
-static void test_yaml_file_is_parsed(void **state)
+TEST(test_yaml_file_is_parsed)
 {
-    (void)state;
     struct load l;
     with_file(&l,
               "# a node\nnode-id: 2\npeers:\n  - 1@127.0.0.1:9292\n  - 2@127.0.0.1:9293\nlog-level: warn\n"
@@ -299,9 +289,8 @@ static void test_yaml_file_is_parsed(void **state)
     assert_int_equal(l.status, 0);
 }
 
-static void test_flags_override_environment_which_overrides_file(void **state)
+TEST(test_flags_override_environment_which_overrides_file)
 {
-    (void)state;
     struct load l;
     const char *file = "client-port: 1001\nhttp-port: 1002\nlog-level: warn\n";
     with_file(&l, file, "--client-port|3001", "FLOTILLA_CLIENT_PORT=2001|FLOTILLA_HTTP_PORT=2002");
@@ -336,9 +325,8 @@ static const struct {
     {"\x01\x02", " line "},
 };
 
-static void test_invalid_file_is_rejected_with_line_number(void **state)
+TEST(test_invalid_file_is_rejected_with_line_number)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(bad_files) / sizeof(bad_files[0]); i++) {
         struct load l;
         with_file(&l, bad_files[i].text, "", "");
@@ -369,9 +357,8 @@ static void assert_listeners(const struct load *l, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_listeners_default_to_port_settings(void **state)
+TEST(test_listeners_default_to_port_settings)
 {
-    (void)state;
     struct load l;
     load(&l, "--listen-host|::|--advertise-host|[2001:db8::1]|--kafka-port|0|--insecure|true",
          "FLOTILLA_LISTENERS=");
@@ -381,9 +368,8 @@ static void test_listeners_default_to_port_settings(void **state)
                          "default amqp [::]:5672 [2001:db8::1]:5672\n");
 }
 
-static void test_omitted_parts_of_listener_get_defaults(void **state)
+TEST(test_omitted_parts_of_listener_get_defaults)
 {
-    (void)state;
     struct load l;
     load(&l, "--peers|1@one:9292,2@two:9292|--insecure|true",
          "FLOTILLA_LISTENERS=native://:1, a=native://10.0.0.1:2\n b=native://10.0.0.2:2?advertise=:3,"
@@ -396,9 +382,8 @@ static void test_omitted_parts_of_listener_get_defaults(void **state)
                          "default http [fe80::1%eth0]:5 [::1]:6\n");
 }
 
-static void test_wildcard_listener_is_marked_local_if_it_advertises_no_host(void **state)
+TEST(test_wildcard_listener_is_marked_local_if_it_advertises_no_host)
 {
-    (void)state;
     struct load l;
     load(&l, "--listeners|native://:1,kafka://0.0.0.0:2,a=kafka://0.0.0.0:3?advertise=localhost",
          "FLOTILLA_INSECURE=true");
@@ -407,9 +392,8 @@ static void test_wildcard_listener_is_marked_local_if_it_advertises_no_host(void
                          "a kafka 0.0.0.0:3 localhost:3\n");
 }
 
-static void test_listeners_in_the_file_are_replaced_by_the_environment(void **state)
+TEST(test_listeners_in_the_file_are_replaced_by_the_environment)
 {
-    (void)state;
     struct load l;
     const char *file = "listeners:\n  - native://:1\n  - {protocol: http, bind: \"[::1]:2\"}\n"
                        "  - name: outside\n    protocol: kafka\n    bind: 0.0.0.0:3\n"
@@ -423,9 +407,8 @@ static void test_listeners_in_the_file_are_replaced_by_the_environment(void **st
     assert_listeners(&l, "default native 127.0.0.1:5 127.0.0.1:5\n");
 }
 
-static void test_listeners_over_the_limit_are_rejected(void **state)
+TEST(test_listeners_over_the_limit_are_rejected)
 {
-    (void)state;
     struct load l;
     char flags[1024] = "--listeners|";
     for (unsigned count = 1; count <= LISTENERS_MAX + 1; count++) {
@@ -458,9 +441,8 @@ static void assert_rejected(const struct security_case *c, struct load *l)
     assert_contains(l->error.message, c->reason);
 }
 
-static void test_security_defaults_are_strict_once_credentials_are_set(void **state)
+TEST(test_security_defaults_are_strict_once_credentials_are_set)
 {
-    (void)state;
     struct load l;
     struct listener_list list;
     load_ok(&l, "", "");
@@ -484,9 +466,8 @@ static void test_security_defaults_are_strict_once_credentials_are_set(void **st
     assert_int_equal(list.items[1].advertised.security, LISTENER_PLAINTEXT);
 }
 
-static void test_explicit_security_values_are_kept_when_completed_again(void **state)
+TEST(test_explicit_security_values_are_kept_when_completed_again)
 {
-    (void)state;
     struct load l;
     load_ok(&l, PEER_SECRET TLS_FILES "--peer-security=accept|--access-control=off", "");
     assert_int_equal(config_complete(&l.config, &l.error), 0);
@@ -495,7 +476,7 @@ static void test_explicit_security_values_are_kept_when_completed_again(void **s
 }
 
 /* Lesson: a broker accepted a TLS setting for its peer port and ignored it, so the port stayed open. */
-static void test_partial_or_ineffective_security_settings_are_rejected(void **state)
+TEST(test_partial_or_ineffective_security_settings_are_rejected)
 {
     static const struct security_case cases[] = {
         {"--peer-security=on", "allowed: off, accept, prefer, require"},
@@ -547,13 +528,12 @@ static void test_partial_or_ineffective_security_settings_are_rejected(void **st
         {ADMIN "--audit-syslog-format=rfc5424", "add syslog to"},
     };
     struct load l;
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_rejected(&cases[i], &l);
 }
 
 /* Lesson: a configuration that secured only a part of a broker left the rest open, without any notice. */
-static void test_port_off_loopback_needs_full_security_or_insecure(void **state)
+TEST(test_port_off_loopback_needs_full_security_or_insecure)
 {
     static const struct security_case cases[] = {
         {REMOTE, "peer-port binds 0.0.0.0 without peer-security: require"},
@@ -575,7 +555,6 @@ static void test_port_off_loopback_needs_full_security_or_insecure(void **state)
         {"--listen-host=::127.0.0.1", "binds ::127.0.0.1"},
     };
     struct load l;
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_rejected(&cases[i], &l);
         assert_contains(l.error.message, "`insecure: true`");
@@ -584,12 +563,11 @@ static void test_port_off_loopback_needs_full_security_or_insecure(void **state)
     }
 }
 
-static void test_node_on_loopback_may_be_open(void **state)
+TEST(test_node_on_loopback_may_be_open)
 {
     static const char *const hosts[] = {"127.0.0.1", "127.3.2.1",        "127.1",    "::1",
                                         "0:0::1",    "::ffff:127.0.0.1", "localhost"};
     struct load l;
-    (void)state;
     for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
         char flags[128];
         snprintf(flags, sizeof(flags), "--peers=" PEERS "|--listen-host=%s", hosts[i]);
@@ -597,9 +575,8 @@ static void test_node_on_loopback_may_be_open(void **state)
     }
 }
 
-static void test_peer_port_binds_loopback_on_single_node_without_credentials(void **state)
+TEST(test_peer_port_binds_loopback_on_single_node_without_credentials)
 {
-    (void)state;
     struct load l;
     load_ok(&l, TLS_FILES ADMIN "--listen-host=0.0.0.0", "");
     assert_string_equal(config_peer_bind_host(&l.config), "127.0.0.1");
@@ -607,9 +584,8 @@ static void test_peer_port_binds_loopback_on_single_node_without_credentials(voi
     assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
 }
 
-static void test_security_paths_in_a_file_are_relative_to_that_file(void **state)
+TEST(test_security_paths_in_a_file_are_relative_to_that_file)
 {
-    (void)state;
     struct load l;
     with_file(&l, "tls-cert-file: keys/c\ntls-key-file: /k\nsuper-users: [admin, \"CN=a,O=b\"]\n", "",
               "FLOTILLA_PEER_SECRET_FILE=s");
@@ -620,9 +596,8 @@ static void test_security_paths_in_a_file_are_relative_to_that_file(void **state
     assert_string_equal(l.config.security.super_users, "admin;CN=a,O=b");
 }
 
-static void test_security_error_names_the_configuration_file(void **state)
+TEST(test_security_error_names_the_configuration_file)
 {
-    (void)state;
     struct load l;
     with_file(&l, "tls-key-file: k\n", "", "");
     assert_int_equal(l.status, ERR_INVALID_CONFIG);
@@ -630,9 +605,8 @@ static void test_security_error_names_the_configuration_file(void **state)
     assert_contains(l.error.message, ": tls-key-file needs tls-cert-file");
 }
 
-static void test_credential_variables_of_the_tool_are_ignored(void **state)
+TEST(test_credential_variables_of_the_tool_are_ignored)
 {
-    (void)state;
     struct load l;
     load_ok(&l, "",
             "FLOTILLA_CA_FILE=a|FLOTILLA_USER=b|FLOTILLA_PASSWORD_FILE=c|FLOTILLA_CERT_FILE=d|FLOTILLA_KEY_"
@@ -655,9 +629,8 @@ static char *printed(void (*print)(const struct protocol_list *protocols, int fd
     return text;
 }
 
-static void test_protocol_that_is_not_built_is_rejected_with_advice(void **state)
+TEST(test_protocol_that_is_not_built_is_rejected_with_advice)
 {
-    (void)state;
     static struct node_config config;
     const struct protocol_list protocols = {{built_protocols.items[0]}, 1, {"kafka"}};
     struct error error;
@@ -670,9 +643,8 @@ static void test_protocol_that_is_not_built_is_rejected_with_advice(void **state
     }
 }
 
-static void test_port_setting_of_each_protocol_defines_its_listener(void **state)
+TEST(test_port_setting_of_each_protocol_defines_its_listener)
 {
-    (void)state;
     for (unsigned i = 0; i < built_protocols.count; i++) {
         const struct protocol *p = built_protocols.items[i];
         struct load l;
@@ -691,9 +663,8 @@ static void test_port_setting_of_each_protocol_defines_its_listener(void **state
     }
 }
 
-static void test_printed_defaults_are_a_valid_file(void **state)
+TEST(test_printed_defaults_are_a_valid_file)
 {
-    (void)state;
     struct load l;
     char *text = printed(config_print_defaults);
     with_file(&l, text, "", "");
@@ -702,9 +673,8 @@ static void test_printed_defaults_are_a_valid_file(void **state)
     assert_int_equal(*config_port(&l.config, "native"), 9192);
 }
 
-static void test_help_lists_settings_and_examples(void **state)
+TEST(test_help_lists_settings_and_examples)
 {
-    (void)state;
     char *text = printed(config_print_full_help);
     assert_contains(text, "--node-id");
     assert_contains(text, "--flush-threads");
@@ -712,9 +682,8 @@ static void test_help_lists_settings_and_examples(void **state)
     free(text);
 }
 
-static void test_documentation_matches_settings_table(void **state)
+TEST(test_documentation_matches_settings_table)
 {
-    (void)state;
     if (built_protocols.omitted[0] != NULL)
         skip(); /* The page describes a build with all protocols. */
     FILE *file = fopen(DOCUMENTATION, "re");
@@ -730,9 +699,8 @@ static void test_documentation_matches_settings_table(void **state)
     free(text);
 }
 
-static void test_help_and_version_flags_take_no_value(void **state)
+TEST(test_help_and_version_flags_take_no_value)
 {
-    (void)state;
     struct load l;
     load_ok(&l, "--help", "");
     assert_true(l.config.help);
@@ -749,37 +717,5 @@ int main(int argc, char **argv)
         config_print_table(&built_protocols, fd);
         return close(fd);
     }
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_empty_configuration_uses_defaults),
-        cmocka_unit_test(test_flags_of_each_type_are_parsed),
-        cmocka_unit_test(test_listen_and_advertise_hosts_are_derived_from_peer_list),
-        cmocka_unit_test(test_cluster_id_is_derived_from_peer_list),
-        cmocka_unit_test(test_join_is_parsed_and_selects_the_hosts),
-        cmocka_unit_test(test_invalid_settings_are_rejected_with_a_reason),
-        cmocka_unit_test(test_unrelated_environment_variables_are_ignored),
-        cmocka_unit_test(test_yaml_file_is_parsed),
-        cmocka_unit_test(test_flags_override_environment_which_overrides_file),
-        cmocka_unit_test(test_invalid_file_is_rejected_with_line_number),
-        cmocka_unit_test(test_listeners_default_to_port_settings),
-        cmocka_unit_test(test_omitted_parts_of_listener_get_defaults),
-        cmocka_unit_test(test_wildcard_listener_is_marked_local_if_it_advertises_no_host),
-        cmocka_unit_test(test_listeners_in_the_file_are_replaced_by_the_environment),
-        cmocka_unit_test(test_listeners_over_the_limit_are_rejected),
-        cmocka_unit_test(test_security_defaults_are_strict_once_credentials_are_set),
-        cmocka_unit_test(test_explicit_security_values_are_kept_when_completed_again),
-        cmocka_unit_test(test_partial_or_ineffective_security_settings_are_rejected),
-        cmocka_unit_test(test_port_off_loopback_needs_full_security_or_insecure),
-        cmocka_unit_test(test_node_on_loopback_may_be_open),
-        cmocka_unit_test(test_peer_port_binds_loopback_on_single_node_without_credentials),
-        cmocka_unit_test(test_security_paths_in_a_file_are_relative_to_that_file),
-        cmocka_unit_test(test_security_error_names_the_configuration_file),
-        cmocka_unit_test(test_credential_variables_of_the_tool_are_ignored),
-        cmocka_unit_test(test_protocol_that_is_not_built_is_rejected_with_advice),
-        cmocka_unit_test(test_port_setting_of_each_protocol_defines_its_listener),
-        cmocka_unit_test(test_printed_defaults_are_a_valid_file),
-        cmocka_unit_test(test_help_lists_settings_and_examples),
-        cmocka_unit_test(test_documentation_matches_settings_table),
-        cmocka_unit_test(test_help_and_version_flags_take_no_value),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -6,11 +6,9 @@
 #include "proto/error.h"
 #include "proto/node_id.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define GIB (UINT64_C(1) << 30)
@@ -25,9 +23,8 @@ static struct node_config core_of(uint32_t core, uint32_t cores, uint32_t core_c
     return c;
 }
 
-static void test_parts_of_all_cores_add_up_to_the_settings(void **state)
+TEST(test_parts_of_all_cores_add_up_to_the_settings)
 {
-    (void)state;
     for (uint32_t cores = 1; cores <= HOST_CORES_MAX; cores++) {
         uint64_t memory = 0, replicas = 0, sessions = 0, scrub = 0;
         for (uint32_t core = 0; core < cores; core++) {
@@ -48,9 +45,8 @@ static void test_parts_of_all_cores_add_up_to_the_settings(void **state)
     }
 }
 
-static void test_limits_that_are_set_do_not_follow_the_machine(void **state)
+TEST(test_limits_that_are_set_do_not_follow_the_machine)
 {
-    (void)state;
     struct node_config c = core_of(0, 1, 1);
     c.max_connections = c.max_replicas = 5;
     c.max_fetch_sessions = 0;
@@ -58,9 +54,8 @@ static void test_limits_that_are_set_do_not_follow_the_machine(void **state)
     assert_true(c.max_connections == 5 && c.max_replicas == 5 && c.max_fetch_sessions == 0);
 }
 
-static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void **state)
+TEST(test_remaining_core_can_take_all_replicas_of_the_surplus_ones)
 {
-    (void)state;
     struct node_config remaining = core_of(0, 1, 8), surplus = core_of(7, 1, 8);
     remaining.memory_bytes = surplus.memory_bytes = 128 * MIB;
     assert_int_equal(core_budget_check(&surplus, 0, NULL), 0);
@@ -70,9 +65,8 @@ static void test_remaining_core_can_take_all_replicas_of_the_surplus_ones(void *
     assert_int_equal(surplus.memory_bytes, 64 * MIB);
 }
 
-static void test_too_little_memory_for_the_cores_is_an_error(void **state)
+TEST(test_too_little_memory_for_the_cores_is_an_error)
 {
-    (void)state;
     struct error error;
     struct node_config c = core_of(0, 8, 8);
     assert_int_equal(core_budget_check(&c, GIB, &error), 0); /* The default grows. */
@@ -83,9 +77,8 @@ static void test_too_little_memory_for_the_cores_is_an_error(void **state)
                                        "memory-bytes, or set cores to at most 4");
 }
 
-static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
+TEST(test_descriptors_of_all_cores_fit_into_the_limit)
 {
-    (void)state;
     for (uint32_t cores = 2; cores <= HOST_CORES_MAX; cores++) {
         struct node_config c = core_of(0, cores, cores);
         c.max_connections = 10000;
@@ -107,16 +100,4 @@ static void test_descriptors_of_all_cores_fit_into_the_limit(void **state)
         uint64_t own = 2 * CLUSTER_NODES_MAX + b.http_connections + b.message_connections + b.segment_files;
         assert_true(cores * own + b.client_connections < c.file_limit);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_parts_of_all_cores_add_up_to_the_settings),
-        cmocka_unit_test(test_limits_that_are_set_do_not_follow_the_machine),
-        cmocka_unit_test(test_remaining_core_can_take_all_replicas_of_the_surplus_ones),
-        cmocka_unit_test(test_too_little_memory_for_the_cores_is_an_error),
-        cmocka_unit_test(test_descriptors_of_all_cores_fit_into_the_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

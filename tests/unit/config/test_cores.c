@@ -4,13 +4,11 @@
 #include "node/env/linux/production.h"
 #include "node/storage/directory/core_dirs.h"
 #include "node/storage/directory/data_dir.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SERVER "--listen-host=0.0.0.0 --advertise-host=one.example --insecure=true --memory-bytes=8GiB "
 
@@ -38,6 +36,8 @@ static int tear_down(void **state)
     return rv;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* Returns the number of cores for these flags, or 0 after an error. */
 static uint32_t choose(struct fixture *f, uint32_t cpus, const char *flags)
 {
@@ -59,7 +59,7 @@ static void expect_error(struct fixture *f, const char *flags, const char *text)
         fail_msg("\"%s\" lacks \"%s\"", f->error.message, text);
 }
 
-static void test_default_of_new_directory_follows_the_machine(void **state)
+TEST(test_default_of_new_directory_follows_the_machine)
 {
     struct fixture *f = *state;
     assert_int_equal(choose(f, 1, SERVER), 1);
@@ -69,7 +69,7 @@ static void test_default_of_new_directory_follows_the_machine(void **state)
     assert_int_equal(choose(f, 8, SERVER "--kafka-port=9189"), 3);
 }
 
-static void test_default_is_one_on_a_shared_machine_or_behind_mapped_ports(void **state)
+TEST(test_default_is_one_on_a_shared_machine_or_behind_mapped_ports)
 {
     struct fixture *f = *state;
     assert_int_equal(choose(f, 8, "--memory-bytes=8GiB --cores=auto"), 1);
@@ -79,7 +79,7 @@ static void test_default_is_one_on_a_shared_machine_or_behind_mapped_ports(void 
     assert_int_equal(choose(f, 8, SERVER "--listeners=native://:9192?advertise=:31000 --cores=auto"), 7);
 }
 
-static void test_existing_directory_keeps_its_number(void **state)
+TEST(test_existing_directory_keeps_its_number)
 {
     struct fixture *f = *state;
     struct data_dir *dir;
@@ -101,7 +101,7 @@ static void test_existing_directory_keeps_its_number(void **state)
     expect_error(f, SERVER "--kafka-port=9189", "with 4 cores");
 }
 
-static void test_ports_that_do_not_fit_are_rejected(void **state)
+TEST(test_ports_that_do_not_fit_are_rejected)
 {
     struct fixture *f = *state;
     expect_error(f, "--cores=0", "1 to 64, auto");
@@ -116,7 +116,7 @@ static void test_ports_that_do_not_fit_are_rejected(void **state)
                  "advertises ports 7000 to 7001");
 }
 
-static void test_core_gets_its_id_directory_and_ports(void **state)
+TEST(test_core_gets_its_id_directory_and_ports)
 {
     struct fixture *f = *state;
     struct node_config core;
@@ -137,7 +137,7 @@ static void test_core_gets_its_id_directory_and_ports(void **state)
     assert_int_equal(list.items[2].bind.port, 5672);
 }
 
-static void test_core_of_a_founder_that_replaces_itself_does_so_too(void **state)
+TEST(test_core_of_a_founder_that_replaces_itself_does_so_too)
 {
     struct fixture *f = *state;
     struct node_config core;
@@ -147,7 +147,7 @@ static void test_core_of_a_founder_that_replaces_itself_does_so_too(void **state
     assert_int_equal(core.replaces, core.node_id);
 }
 
-static void test_core_directory_is_created_once_and_removed(void **state)
+TEST(test_core_directory_is_created_once_and_removed)
 {
     struct fixture *f = *state;
     struct identity wanted = {.feature_level = FEATURE_LEVEL_MIN, .node_id = 200007, .cluster_id = "c"},
@@ -162,20 +162,4 @@ static void test_core_directory_is_created_once_and_removed(void **state)
     assert_int_equal(core_dirs_list(f->env, f->directory), 1 << 2);
     assert_int_equal(core_dir_remove(f->env, f->directory, 2), 0);
     assert_int_equal(core_dirs_list(f->env, f->directory), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_default_of_new_directory_follows_the_machine),
-        TEST(test_default_is_one_on_a_shared_machine_or_behind_mapped_ports),
-        TEST(test_existing_directory_keeps_its_number),
-        TEST(test_ports_that_do_not_fit_are_rejected),
-        TEST(test_core_gets_its_id_directory_and_ports),
-        TEST(test_core_of_a_founder_that_replaces_itself_does_so_too),
-        TEST(test_core_directory_is_created_once_and_removed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,25 +1,21 @@
 /* Tests the default of memory-bytes and its division. */
 #include "node/config/memory_budget.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define GIB (UINT64_C(1) << 30)
 
-static void test_default_is_quarter_of_host_within_its_range(void **state)
+TEST(test_default_is_quarter_of_host_within_its_range)
 {
-    (void)state;
     assert_int_equal(memory_budget_default(0), 128 * MIB);
     assert_int_equal(memory_budget_default(256 * MIB), 128 * MIB);
     assert_int_equal(memory_budget_default(2 * GIB), 512 * MIB);
     assert_int_equal(memory_budget_default(512 * GIB), 128 * GIB);
 }
 
-static void test_shares_of_any_budget_fit_into_it(void **state)
+TEST(test_shares_of_any_budget_fit_into_it)
 {
-    (void)state;
     for (uint64_t bytes = MEMORY_BUDGET_MIN_BYTES; bytes <= 1024 * GIB; bytes *= 2) {
         struct node_config c = {.memory_bytes = bytes};
         memory_budget_divide(&c, 0);
@@ -36,9 +32,8 @@ static void test_shares_of_any_budget_fit_into_it(void **state)
     }
 }
 
-static void test_remote_cache_reduces_the_other_shares_only_with_an_archive(void **state)
+TEST(test_remote_cache_reduces_the_other_shares_only_with_an_archive)
 {
-    (void)state;
     struct node_config plain = {.memory_bytes = 64 * MIB},
                        archived = {.memory_bytes = 64 * MIB, .archive.url = "file:///a"};
     memory_budget_divide(&plain, 0);
@@ -48,23 +43,11 @@ static void test_remote_cache_reduces_the_other_shares_only_with_an_archive(void
     assert_int_equal(archived.clients_bytes, 44 * MIB / 8);
 }
 
-static void test_division_keeps_limits_that_are_set(void **state)
+TEST(test_division_keeps_limits_that_are_set)
 {
-    (void)state;
     struct node_config c = {.cache_bytes = 1000};
     memory_budget_divide(&c, 8 * GIB);
     assert_int_equal(c.memory_bytes, 2 * GIB);
     assert_int_equal(c.cache_bytes, 1000);
     assert_int_equal(c.entry_memory_bytes, 2 * MIB);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_default_is_quarter_of_host_within_its_range),
-        cmocka_unit_test(test_shares_of_any_budget_fit_into_it),
-        cmocka_unit_test(test_remote_cache_reduces_the_other_shares_only_with_an_archive),
-        cmocka_unit_test(test_division_keeps_limits_that_are_set),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,21 +2,18 @@
 #include "node/config/webhook_hosts.h"
 #include "node/env/http/public_address.h"
 #include <netdb.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define FOR_EACH_TEXT(text, ...)                                                                             \
     for (const char *const *text = (const char *const[]){__VA_ARGS__, NULL}; *text != NULL; text++)
 
 static const char hosts[] = "good.test, *.wild.test,own.wild.test,10.0.0.7:8080,[::1]:*";
 
-static void test_listed_host_is_allowed(void **state)
+TEST(test_listed_host_is_allowed)
 {
     struct url_verdict v;
-    (void)state;
     FOR_EACH_TEXT (url, "https://good.test", "http://GOOD.test:80/a?b=%20&c=@d", "https://own.wild.test/",
                    "http://10.0.0.7:8080?x", "http://[::1]:9/")
         if (!webhook_hosts_allow(hosts, *url, &v, NULL) || v.needs_public_address)
@@ -26,10 +23,9 @@ static void test_listed_host_is_allowed(void **state)
     assert_false(webhook_hosts_allow("", "https://good.test", &v, NULL));
 }
 
-static void test_other_or_ambiguous_url_is_rejected(void **state)
+TEST(test_other_or_ambiguous_url_is_rejected)
 {
     struct url_verdict v;
-    (void)state;
     FOR_EACH_TEXT (
         url, "", "good.test", "file://good.test/", "http:///good.test", "http://good.test:22/",
         "http://good.test:65616/", "http://good.test:/", "http://10.0.0.7/", "http://good.test.evil.test/",
@@ -43,10 +39,9 @@ static void test_other_or_ambiguous_url_is_rejected(void **state)
     }
 }
 
-static void test_malformed_list_is_rejected(void **state)
+TEST(test_malformed_list_is_rejected)
 {
     struct error error;
-    (void)state;
     assert_int_equal(webhook_hosts_validate(hosts, &error), 0);
     FOR_EACH_TEXT (list, "https://a.test", "a.test/x", "a,*b.test", "a.*", ".a.test", ":80", "a:0", "a:1:*",
                    "::1")
@@ -63,24 +58,12 @@ static void expect_public(const char *host, bool expected)
     freeaddrinfo(info);
 }
 
-static void test_internal_address_is_not_public(void **state)
+TEST(test_internal_address_is_not_public)
 {
-    (void)state;
     FOR_EACH_TEXT (host, "0.0.0.0", "127.9.9.9", "10.1.2.3", "172.31.255.255", "192.168.0.1",
                    "169.254.169.254", "100.100.100.200", "255.255.255.255", "::", "::1", "::ffff:127.0.0.1",
                    "64:ff9b::a00:1", "2002:a00:1::", "fd00:ec2::254", "fe80::1")
         expect_public(*host, false);
     FOR_EACH_TEXT (host, "1.1.1.1", "172.32.0.0", "100.128.0.0", "223.255.255.255", "2001:4860::1")
         expect_public(*host, true);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_listed_host_is_allowed),
-        cmocka_unit_test(test_other_or_ambiguous_url_is_rejected),
-        cmocka_unit_test(test_malformed_list_is_rejected),
-        cmocka_unit_test(test_internal_address_is_not_public),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,9 @@
 /* The rules by which small appends wait for each other, on a simulated clock. */
 #include "node/consensus/append_window.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SMALL = 100 };
 
@@ -21,9 +18,8 @@ static void on_due(struct append_ticket *ticket)
     due_count++;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     sim = sim_create(1);
     append_window_init(&window, sim_host_env(sim_host_create(sim, "10.0.0.1")), on_due);
     for (unsigned i = 0; i < APPEND_WINDOW_MIN_GROUPS; i++)
@@ -32,13 +28,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     append_window_close(&window);
     sim_destroy(sim);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Lets each of `groups` propose often in one period, and advances into the next one. */
 static void load(unsigned groups)
@@ -48,16 +45,14 @@ static void load(unsigned groups)
     sim_run_for(sim, APPEND_WINDOW_PERIOD_NS);
 }
 
-static void test_append_window_with_few_groups_delays_nothing(void **state)
+TEST(test_append_window_with_few_groups_delays_nothing)
 {
-    (void)state;
     load(APPEND_WINDOW_MIN_GROUPS - 1);
     load(APPEND_WINDOW_MIN_GROUPS - 1);
 }
 
-static void test_append_window_with_many_groups_releases_them_together(void **state)
+TEST(test_append_window_with_many_groups_releases_them_together)
 {
-    (void)state;
     load(APPEND_WINDOW_MIN_GROUPS);
     assert_false(append_window_delays(&window, &tickets[0], SMALL));
     assert_true(append_window_delays(&window, &tickets[1], SMALL));
@@ -69,9 +64,8 @@ static void test_append_window_with_many_groups_releases_them_together(void **st
     assert_int_equal(due_count, 2);
 }
 
-static void test_append_window_large_proposal_ends_the_wait_of_its_group(void **state)
+TEST(test_append_window_large_proposal_ends_the_wait_of_its_group)
 {
-    (void)state;
     load(APPEND_WINDOW_MIN_GROUPS);
     assert_false(append_window_delays(&window, &tickets[0], SMALL));
     assert_true(append_window_delays(&window, &tickets[1], SMALL));
@@ -80,22 +74,9 @@ static void test_append_window_large_proposal_ends_the_wait_of_its_group(void **
     assert_int_equal(due_count, 0);
 }
 
-static void test_append_window_after_an_idle_period_delays_nothing(void **state)
+TEST(test_append_window_after_an_idle_period_delays_nothing)
 {
-    (void)state;
     load(APPEND_WINDOW_MIN_GROUPS);
     sim_run_for(sim, APPEND_WINDOW_PERIOD_NS);
     load(2);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_append_window_with_few_groups_delays_nothing),
-        TEST(test_append_window_with_many_groups_releases_them_together),
-        TEST(test_append_window_large_proposal_ends_the_wait_of_its_group),
-        TEST(test_append_window_after_an_idle_period_delays_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

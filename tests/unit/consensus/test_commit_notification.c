@@ -2,10 +2,8 @@
  * heartbeat. These tests run on simulated hosts. */
 #include "node/consensus/consensus_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, ROUNDS = 20 };
 
@@ -21,9 +19,10 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_followers_apply_immediately_when_leader_pushes_commit_index(void **state)
+TEST_FIXTURE(set_up, simulated_tear_down);
+
+TEST(test_followers_apply_immediately_when_leader_pushes_commit_index)
 {
-    (void)state;
     for (int i = 0; i < ROUNDS; i++) {
         sim_run_for(simulated.sim, 37ull * MS);
         simulated_propose(&simulated, 1, 100);
@@ -33,9 +32,8 @@ static void test_followers_apply_immediately_when_leader_pushes_commit_index(voi
 }
 
 /* Each follower receives one message for the entry and one for the commit, plus the regular heartbeats. */
-static void test_commit_push_sends_one_message_per_follower(void **state)
+TEST(test_commit_push_sends_one_message_per_follower)
 {
-    (void)state;
     const uint64_t *sent = &cluster_leader(&simulated.cluster, 0)->consensus->peers.counts.messages_sent;
     uint64_t before = *sent;
     for (int i = 0; i < ROUNDS; i++) {
@@ -43,15 +41,4 @@ static void test_commit_push_sends_one_message_per_follower(void **state)
         sim_run_for(simulated.sim, 10ull * MS);
     }
     assert_in_range(*sent - before, 2 * ROUNDS * (NODES - 1), 2 * (ROUNDS + 4) * (NODES - 1));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_followers_apply_immediately_when_leader_pushes_commit_index,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_commit_push_sends_one_message_per_follower, set_up,
-                                        simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

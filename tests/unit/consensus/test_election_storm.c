@@ -4,12 +4,9 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,
@@ -93,7 +90,9 @@ static bool recovers_from_pause(enum sabotage sabotage)
     return run_starved(4000);
 }
 
-static void test_starved_cluster_recovers_from_pause_and_kill(void **state)
+TEST_FIXTURE(NULL, simulated_tear_down);
+
+TEST(test_starved_cluster_recovers_from_pause_and_kill)
 {
     *state = &simulated;
     assert_true(recovers_from_pause(SABOTAGE_NONE));
@@ -102,13 +101,13 @@ static void test_starved_cluster_recovers_from_pause_and_kill(void **state)
     assert_in_range(campaigns_max, 1, ELECTION_PERMITS);
 }
 
-static void test_starved_cluster_with_sabotage_does_not_recover(void **state)
+TEST(test_starved_cluster_with_sabotage_does_not_recover)
 {
     *state = &simulated;
     assert_false(recovers_from_pause(SABOTAGE_ELECTIONS_UNLIMITED));
 }
 
-static void test_starved_cluster_recovers_from_cold_start(void **state)
+TEST(test_starved_cluster_recovers_from_cold_start)
 {
     *state = &simulated;
     start_cluster(SABOTAGE_NONE);
@@ -120,7 +119,7 @@ static void test_starved_cluster_recovers_from_cold_start(void **state)
     assert_in_range(campaigns_max, 1, ELECTION_PERMITS);
 }
 
-static void test_group_in_use_gets_its_leader_before_most_idle_ones(void **state)
+TEST(test_group_in_use_gets_its_leader_before_most_idle_ones)
 {
     *state = &simulated;
     start_cluster(SABOTAGE_NONE);
@@ -137,7 +136,7 @@ static void test_group_in_use_gets_its_leader_before_most_idle_ones(void **state
 }
 
 /* The two syncs of an election take longer than any election timeout. */
-static void test_election_that_outlasts_timeout_succeeds_after_backoff(void **state)
+TEST(test_election_that_outlasts_timeout_succeeds_after_backoff)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
@@ -151,18 +150,4 @@ static void test_election_that_outlasts_timeout_succeeds_after_backoff(void **st
     for (unsigned i = 0; i < NODES; i++)
         sim_disk_latency(simulated.hosts[i], 300 * MS, 300 * MS);
     assert_true(simulated_run_until(&simulated, PATIENCE_MS, simulated_has_leader, &simulated));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_starved_cluster_recovers_from_pause_and_kill, simulated_tear_down),
-        cmocka_unit_test_teardown(test_starved_cluster_with_sabotage_does_not_recover, simulated_tear_down),
-        cmocka_unit_test_teardown(test_starved_cluster_recovers_from_cold_start, simulated_tear_down),
-        cmocka_unit_test_teardown(test_group_in_use_gets_its_leader_before_most_idle_ones,
-                                  simulated_tear_down),
-        cmocka_unit_test_teardown(test_election_that_outlasts_timeout_succeeds_after_backoff,
-                                  simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

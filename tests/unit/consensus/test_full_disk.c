@@ -2,13 +2,10 @@
  * These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, BUDGET = 64 * 1024, PAYLOAD = 20000, BATCHES = 200 };
 
@@ -27,6 +24,8 @@ static int set_up(void **state)
     victim = cluster_leader(cluster, 0)->id % NODES;
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static struct raft_group *group(void)
 {
@@ -75,17 +74,15 @@ static void check_recovery(void)
     assert_false(simulated_is_corrupt(&simulated, victim));
 }
 
-static void test_catchup_resumes_when_full_disk_has_space_again(void **state)
+TEST(test_catchup_resumes_when_full_disk_has_space_again)
 {
-    (void)state;
     fall_behind();
     sim_run_for(simulated.sim, 10000ull * MS);
     check_recovery();
 }
 
-static void test_catchup_on_full_disk_survives_leader_change(void **state)
+TEST(test_catchup_on_full_disk_survives_leader_change)
 {
-    (void)state;
     fall_behind();
     unsigned leader = cluster_leader(cluster, 0)->id - 1;
     simulated_kill(&simulated, leader);
@@ -94,9 +91,8 @@ static void test_catchup_on_full_disk_survives_leader_change(void **state)
     check_recovery();
 }
 
-static void test_catchup_on_full_disk_survives_power_loss(void **state)
+TEST(test_catchup_on_full_disk_survives_power_loss)
 {
-    (void)state;
     fall_behind();
     simulated_crash(&simulated, victim);
     simulated_start(&simulated, victim);
@@ -119,9 +115,8 @@ static bool is_out_of_sync(void *data)
 
 /* The follower responds, and the entries that it lacks are still in the leader's memory, but it cannot take
  * over as leader. */
-static void test_follower_with_full_disk_is_not_in_sync(void **state)
+TEST(test_follower_with_full_disk_is_not_in_sync)
 {
-    (void)state;
     assert_true(counts_as_in_sync(NULL));
     fill_disk(0);
     while (!is_full(NULL)) /* Use up the log's preallocated space. */
@@ -148,9 +143,8 @@ static void restart_with_corrupt_journal(const char *copy, enum sim_corruption c
 }
 
 /* The second restart succeeds only if the first restart has repaired the first copy. */
-static void test_corrupt_journal_is_repaired_on_full_disk(void **state)
+TEST(test_corrupt_journal_is_repaired_on_full_disk)
 {
-    (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
         restart_with_corrupt_journal(journals[copy], SIM_FLIPPED_BIT, 50);
         simulated_settle(&simulated);
@@ -162,9 +156,8 @@ static void test_corrupt_journal_is_repaired_on_full_disk(void **state)
 /* One copy of the journal is lost, and there is no space to rewrite both. The node can then store neither
  * votes nor a new leader's entries. It must report a full disk even though no log has tried to write, so that
  * retention can react. */
-static void test_replica_reports_full_disk_when_journal_has_no_space(void **state)
+TEST(test_replica_reports_full_disk_when_journal_has_no_space)
 {
-    (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
         restart_with_corrupt_journal(journals[copy], SIM_TRUNCATED_FILE, 0);
         assert_true(simulated_run_until(&simulated, 5000, is_full, NULL));
@@ -181,27 +174,11 @@ static bool is_down(void *node)
 
 /* A replica fails during its close if the final sync finds the disk full. If the failure were reported, the
  * replica's owner would try to reopen it and would close it a second time. */
-static void test_failure_during_close_is_not_reported(void **state)
+TEST(test_failure_during_close_is_not_reported)
 {
-    (void)state;
     struct test_node *node = &cluster->nodes[victim];
     node_stop(node, true);
     raft_group_fail(group(), ERR_NO_SPACE, "the last sync");
     assert_true(simulated_run_until(&simulated, 5000, is_down, node));
     assert_false(node->groups[0].failed);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_catchup_resumes_when_full_disk_has_space_again),
-        TEST(test_catchup_on_full_disk_survives_leader_change),
-        TEST(test_catchup_on_full_disk_survives_power_loss),
-        TEST(test_corrupt_journal_is_repaired_on_full_disk),
-        TEST(test_replica_reports_full_disk_when_journal_has_no_space),
-        TEST(test_follower_with_full_disk_is_not_in_sync),
-        TEST(test_failure_during_close_is_not_reported),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

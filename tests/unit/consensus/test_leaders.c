@@ -2,12 +2,9 @@
 #include "helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/rpc/internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, REMOTE_GROUP_ID = 777 /* Id of a Raft group without a replica on any node. */ };
 
@@ -22,9 +19,10 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_leader_announcement_is_delivered_despite_full_send_queue(void **state)
+TEST_FIXTURE(set_up, simulated_tear_down);
+
+TEST(test_leader_announcement_is_delivered_despite_full_send_queue)
 {
-    (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
     leader->rpc->options.queue_bytes_max = 0;
     leaders_announce(&leader->peers, REMOTE_GROUP_ID, 5, NULL, 0);
@@ -38,9 +36,8 @@ static bool matches_id(const void *data, uint64_t raft_group_id)
     return raft_group_id == *(const uint64_t *)data;
 }
 
-static void test_leader_table_evicts_deleted_groups(void **state)
+TEST(test_leader_table_evicts_deleted_groups)
 {
-    (void)state;
     const uint64_t deleted = REMOTE_GROUP_ID;
     struct consensus *c = cluster->nodes[0].consensus;
     unsigned known = HASH_COUNT(c->peers.leaders.table);
@@ -65,9 +62,8 @@ static void receive_announcement(struct consensus *c, uint64_t raft_group_id, ui
     leaders_receive(&c->peers, 2, &leaders);
 }
 
-static void test_leader_table_stays_within_limit_when_unknown_groups_are_announced(void **state)
+TEST(test_leader_table_stays_within_limit_when_unknown_groups_are_announced)
 {
-    (void)state;
     struct consensus *c = cluster->nodes[0].consensus;
     for (uint64_t i = 0; i < LEADERS_MAX + 10; i++)
         receive_announcement(c, REMOTE_GROUP_ID + i, 5);
@@ -76,15 +72,4 @@ static void test_leader_table_stays_within_limit_when_unknown_groups_are_announc
     receive_announcement(c, REMOTE_GROUP_ID, 6);
     assert_int_equal(consensus_leader_of(c, REMOTE_GROUP_ID, &term), 2);
     assert_int_equal(term, 6);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_leader_announcement_is_delivered_despite_full_send_queue),
-        TEST(test_leader_table_evicts_deleted_groups),
-        TEST(test_leader_table_stays_within_limit_when_unknown_groups_are_announced),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,9 @@
  * not compete with the first. Otherwise the vote splits, and both wait for a full election timeout. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,
@@ -58,9 +55,8 @@ static unsigned kill_busiest_node(void)
     return led[busiest];
 }
 
-static void test_elections_of_hundreds_of_groups_do_not_split_votes(void **state)
+TEST(test_elections_of_hundreds_of_groups_do_not_split_votes)
 {
-    (void)state;
     simulated_init(&simulated, NODES, GROUPS);
     cluster->election_timeout_ms = 2 * FAST_MS;
     simulated_start_all(&simulated);
@@ -84,9 +80,8 @@ static unsigned elections_won(void)
 /* Each new leader writes a barrier (the first entry of its term), and all these writes queue for the same
  * disks. While a leader waits for that write, it must still count its followers as reachable when they
  * respond. */
-static void test_new_leaders_keep_leadership_while_first_entries_wait_for_disk(void **state)
+TEST(test_new_leaders_keep_leadership_while_first_entries_wait_for_disk)
 {
-    (void)state;
     simulated_init(&simulated, NODES, GROUPS);
     cluster->election_timeout_ms = 300;
     simulated_start_all(&simulated);
@@ -102,9 +97,8 @@ static void test_new_leaders_keep_leadership_while_first_entries_wait_for_disk(v
 }
 
 /* A node that has voted must give the candidate time to sync, whichever of the two has the slower disk. */
-static void test_early_election_succeeds_despite_slow_syncs(void **state)
+TEST(test_early_election_succeeds_despite_slow_syncs)
 {
-    (void)state;
     for (unsigned slow_ms = 2; slow_ms <= 120; slow_ms += 2) {
         simulated_init(&simulated, NODES, 1);
         /* An election by timeout would miss the test's deadline. */
@@ -145,9 +139,8 @@ static bool has_durable_candidate(void *data)
 
 /* A leader that cannot store the first entry of its term must step down, even though its followers
  * respond. */
-static void test_new_leader_with_stalled_disk_steps_down(void **state)
+TEST(test_new_leader_with_stalled_disk_steps_down)
 {
-    (void)state;
     unsigned stuck;
     simulated_init(&simulated, NODES, 1);
     simulated_bring_up(&simulated);
@@ -161,14 +154,4 @@ static void test_new_leader_with_stalled_disk_steps_down(void **state)
     assert_true(simulated_run_until(&simulated, 10000, simulated_has_leader, &simulated));
     assert_int_not_equal(simulated_leader(&simulated), stuck);
     simulated_close(&simulated);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_elections_of_hundreds_of_groups_do_not_split_votes),
-        cmocka_unit_test(test_new_leaders_keep_leadership_while_first_entries_wait_for_disk),
-        cmocka_unit_test(test_early_election_succeeds_despite_slow_syncs),
-        cmocka_unit_test(test_new_leader_with_stalled_disk_steps_down)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

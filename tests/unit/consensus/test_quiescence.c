@@ -2,12 +2,9 @@
  * simulated hosts, with the default timeouts. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, HEARTBEAT_MS = 100, TIMEOUT_MS = 500, FAILOVER_MS = 2000, PATIENCE_MS = 20000 };
 
@@ -67,6 +64,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static int set_up_nothing(void **state)
 {
     *state = &simulated;
@@ -113,26 +112,23 @@ static uint64_t idle_messages(unsigned groups)
     return SUM(peers.counts.messages_sent) - before;
 }
 
-static void test_idle_cluster_with_more_groups_sends_no_more_messages(void **state)
+TEST_WITH(test_idle_cluster_with_more_groups_sends_no_more_messages, set_up_nothing, simulated_tear_down)
 {
-    (void)state;
     const uint64_t links = NODES * (NODES - 1), node_heartbeats = links * 10000 / HEARTBEAT_MS;
     assert_in_range(idle_messages(1), node_heartbeats - links, node_heartbeats + links);
     simulated_close(&simulated);
     assert_in_range(idle_messages(300), node_heartbeats - links, node_heartbeats + links);
 }
 
-static void test_single_replica_becomes_quiescent_and_accepts_proposals(void **state)
+TEST_WITH(test_single_replica_becomes_quiescent_and_accepts_proposals, set_up_nothing, simulated_tear_down)
 {
-    (void)state;
     start_quiescent_cluster(1, 1);
     simulated_propose(&simulated, 1, 100);
     await_quiescence();
 }
 
-static void test_quiescent_followers_stay_in_sync_and_readable(void **state)
+TEST(test_quiescent_followers_stay_in_sync_and_readable)
 {
-    (void)state;
     run_ms(PATIENCE_MS);
     assert_int_equal(raft_group_in_sync_count(replica(leader)), NODES);
     assert_true(raft_group_is_readable_follower(replica(follower)));
@@ -143,9 +139,8 @@ static void test_quiescent_followers_stay_in_sync_and_readable(void **state)
 
 /* ---- requests ---- */
 
-static void test_proposal_to_quiescent_group_commits_without_waiting_for_tick(void **state)
+TEST(test_proposal_to_quiescent_group_commits_without_waiting_for_tick)
 {
-    (void)state;
     uint64_t acked = cluster->acked, elections = SUM(counts.elections_begun);
     run_ms(PATIENCE_MS);
     assert_true(cluster_propose(cluster, &cluster->nodes[leader], 0, 100));
@@ -173,18 +168,16 @@ static int read_index(void)
     return status;
 }
 
-static void test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up(void **state)
+TEST(test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up)
 {
-    (void)state;
     assert_int_equal(read_index(), 0);
     assert_true(all_quiescent(NULL));
     sim_host_isolate(simulated.hosts[leader]);
     assert_int_equal(read_index(), ERR_NOT_LEADER);
 }
 
-static void test_transfer_of_quiescent_group_succeeds(void **state)
+TEST(test_transfer_of_quiescent_group_succeeds)
 {
-    (void)state;
     run_ms(PATIENCE_MS);
     assert_int_equal(raft_group_transfer(replica(leader), 0, NULL, NULL), 0);
     assert_true(simulated_run_until(&simulated, HEARTBEAT_MS, has_new_leader, NULL));
@@ -198,9 +191,8 @@ static bool leader_is_quiescent_without_follower(void *data)
 }
 
 /* The follower runs just long enough to respond to an old message, and sends no node heartbeat. */
-static void test_absent_follower_that_responds_once_does_not_stay_in_sync(void **state)
+TEST(test_absent_follower_that_responds_once_does_not_stay_in_sync)
 {
-    (void)state;
     sim_host_freeze(simulated.hosts[follower]);
     assert_true(simulated_run_until(&simulated, PATIENCE_MS, leader_is_quiescent_without_follower, NULL));
     struct raft_group *g = replica(leader);
@@ -217,9 +209,8 @@ static void test_absent_follower_that_responds_once_does_not_stay_in_sync(void *
 
 /* ---- the leader fails ---- */
 
-static void test_frozen_leader_is_replaced_and_follows_after_thaw(void **state)
+TEST(test_frozen_leader_is_replaced_and_follows_after_thaw)
 {
-    (void)state;
     sim_host_freeze(simulated.hosts[leader]);
     assert_leader_is_replaced();
     run_ms(PATIENCE_MS);
@@ -230,17 +221,15 @@ static void test_frozen_leader_is_replaced_and_follows_after_thaw(void **state)
     await_quiescence();
 }
 
-static void test_killed_leader_is_replaced_immediately(void **state)
+TEST(test_killed_leader_is_replaced_immediately)
 {
-    (void)state;
     simulated_kill(&simulated, leader);
     assert_true(simulated_run_until(&simulated, HEARTBEAT_MS, has_new_leader, NULL));
 }
 
 /* The new process has sent no wake-ups, like the old one, so only its session differs. */
-static void test_leader_restart_within_timeout_wakes_followers(void **state)
+TEST(test_leader_restart_within_timeout_wakes_followers)
 {
-    (void)state;
     simulated_kill(&simulated, leader);
     simulated_start(&simulated, leader);
     run_ms(TIMEOUT_MS - HEARTBEAT_MS - 1);
@@ -248,16 +237,14 @@ static void test_leader_restart_within_timeout_wakes_followers(void **state)
     assert_true(simulated_run_until(&simulated, FAILOVER_MS, simulated_has_leader, &simulated));
 }
 
-static void test_failed_leader_replica_is_replaced(void **state)
+TEST(test_failed_leader_replica_is_replaced)
 {
-    (void)state;
     raft_group_fail(replica(leader), ERR_IO, "injected");
     assert_leader_is_replaced();
 }
 
-static void test_failed_leader_replica_whose_wake_ups_are_lost_is_replaced(void **state)
+TEST(test_failed_leader_replica_whose_wake_ups_are_lost_is_replaced)
 {
-    (void)state;
     rpc_block_peers(cluster->nodes[leader].rpc, (uint32_t[]){follower + 1, other_follower + 1}, 2);
     raft_group_fail(replica(leader), ERR_IO, "injected");
     run_ms(1);
@@ -273,17 +260,15 @@ static void assert_leader_steps_down(void)
     assert_leader_is_replaced();
 }
 
-static void test_leader_that_receives_nothing_steps_down(void **state)
+TEST(test_leader_that_receives_nothing_steps_down)
 {
-    (void)state;
     sim_link_cut(simulated.hosts[follower], simulated.hosts[leader]);
     sim_link_cut(simulated.hosts[other_follower], simulated.hosts[leader]);
     assert_leader_steps_down();
 }
 
-static void test_leader_that_cannot_send_is_replaced(void **state)
+TEST(test_leader_that_cannot_send_is_replaced)
 {
-    (void)state;
     sim_link_cut(simulated.hosts[leader], simulated.hosts[follower]);
     sim_link_cut(simulated.hosts[leader], simulated.hosts[other_follower]);
     assert_leader_is_replaced();
@@ -293,9 +278,8 @@ static void test_leader_that_cannot_send_is_replaced(void **state)
 
 /* ---- a follower fails ---- */
 
-static void test_group_with_dead_follower_is_quiescent_until_it_returns(void **state)
+TEST(test_group_with_dead_follower_is_quiescent_until_it_returns)
 {
-    (void)state;
     simulated_crash(&simulated, follower);
     run_ms(2 * TIMEOUT_MS);
     assert_false(is_in_sync(follower));
@@ -307,9 +291,8 @@ static void test_group_with_dead_follower_is_quiescent_until_it_returns(void **s
     assert_true(is_in_sync(follower));
 }
 
-static void test_follower_wiped_within_timeout_is_refilled(void **state)
+TEST(test_follower_wiped_within_timeout_is_refilled)
 {
-    (void)state;
     simulated_kill(&simulated, follower);
     simulated_wipe(&simulated, follower);
     cluster->corrupt_node_id = follower + 1;
@@ -318,9 +301,8 @@ static void test_follower_wiped_within_timeout_is_refilled(void **state)
     await_quiescence();
 }
 
-static void test_failed_follower_replica_leaves_in_sync_set(void **state)
+TEST(test_failed_follower_replica_leaves_in_sync_set)
 {
-    (void)state;
     raft_group_fail(replica(follower), ERR_IO, "injected");
     run_ms(2 * TIMEOUT_MS);
     assert_false(is_in_sync(follower));
@@ -329,9 +311,8 @@ static void test_failed_follower_replica_leaves_in_sync_set(void **state)
     assert_true(is_in_sync(follower) && simulated_is_settled(&simulated));
 }
 
-static void test_follower_cut_off_in_one_direction_deposes_no_leader(void **state)
+TEST(test_follower_cut_off_in_one_direction_deposes_no_leader)
 {
-    (void)state;
     struct sim_host *ends[] = {simulated.hosts[leader], simulated.hosts[follower]};
     uint64_t term = raft_group_term(replica(leader));
     for (unsigned from = 0; from < 2; from++) {
@@ -348,9 +329,8 @@ static void test_follower_cut_off_in_one_direction_deposes_no_leader(void **stat
 
 /* ---- many groups ---- */
 
-static void test_short_freeze_of_all_nodes_wakes_no_group(void **state)
+TEST(test_short_freeze_of_all_nodes_wakes_no_group)
 {
-    (void)state;
     uint64_t quiescences = SUM(counts.quiescences);
     for (unsigned i = 0; i < NODES; i++)
         sim_host_freeze(simulated.hosts[i]);
@@ -362,9 +342,8 @@ static void test_short_freeze_of_all_nodes_wakes_no_group(void **state)
     assert_int_equal(SUM(counts.quiescences), quiescences);
 }
 
-static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **state)
+TEST_WITH(test_frozen_node_causes_elections_only_in_groups_that_it_led, set_up_nothing, simulated_tear_down)
 {
-    (void)state;
     enum { GROUPS = 300 };
     start_quiescent_cluster(NODES, GROUPS);
     run_ms(PATIENCE_MS);
@@ -382,9 +361,9 @@ static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **
 }
 
 /* With random timeouts, some of so many groups would split their votes several times in a row. */
-static void test_frozen_node_on_slow_network_is_replaced_without_split_votes(void **state)
+TEST_WITH(test_frozen_node_on_slow_network_is_replaced_without_split_votes, set_up_nothing,
+          simulated_tear_down)
 {
-    (void)state;
     enum { GROUPS = 300 };
     uint64_t terms[GROUPS];
     start_quiescent_cluster(NODES, GROUPS);
@@ -401,9 +380,8 @@ static void test_frozen_node_on_slow_network_is_replaced_without_split_votes(voi
 
 /* ---- the wire format ---- */
 
-static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void **state)
+TEST_WITH(test_message_that_is_truncated_or_of_unknown_type_is_rejected, NULL, NULL)
 {
-    (void)state;
     const struct quiescence_message sent = {.type = QUIESCENCE_REQUEST,
                                             .raft_group_id = UINT64_MAX,
                                             .term = 2,
@@ -431,9 +409,8 @@ static bool follower_is_repaired(void *data)
 }
 
 /* The repair of a wiped replica ends after its last response, so the leader needs one more. */
-static void test_leader_with_wiped_follower_learns_of_repair(void **state)
+TEST(test_leader_with_wiped_follower_learns_of_repair)
 {
-    (void)state;
     replica_states_note_damage(&replica(follower)->states, INTEGRITY_WIPED);
     simulated_propose(&simulated, 1, 100);
     assert_true(simulated_run_until(&simulated, PATIENCE_MS, follower_is_repaired, NULL));
@@ -442,9 +419,8 @@ static void test_leader_with_wiped_follower_learns_of_repair(void **state)
     assert_true(raft_group_replica_is_ready(replica(leader), follower + 1));
 }
 
-static void test_leader_that_loses_follower_updates_in_sync_set_without_waking(void **state)
+TEST(test_leader_that_loses_follower_updates_in_sync_set_without_waking)
 {
-    (void)state;
     run_ms(TIMEOUT_MS); /* The last Raft response must be older than the last node heartbeat. */
     sim_host_freeze(simulated.hosts[follower]);
     run_ms(TIMEOUT_MS + HEARTBEAT_MS);
@@ -458,37 +434,4 @@ static void test_leader_that_loses_follower_updates_in_sync_set_without_waking(v
     run_ms(HEARTBEAT_MS);
     assert_false(is_in_sync(follower));
     assert_true(is_in_sync(other_follower) && all_quiescent(NULL));
-}
-
-int main(void)
-{
-#define TEST(name)             cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-#define TEST_OWN_CLUSTER(name) cmocka_unit_test_setup_teardown(name, set_up_nothing, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST_OWN_CLUSTER(test_idle_cluster_with_more_groups_sends_no_more_messages),
-        TEST_OWN_CLUSTER(test_single_replica_becomes_quiescent_and_accepts_proposals),
-        TEST(test_quiescent_followers_stay_in_sync_and_readable),
-        TEST(test_proposal_to_quiescent_group_commits_without_waiting_for_tick),
-        TEST(test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up),
-        TEST(test_transfer_of_quiescent_group_succeeds),
-        TEST(test_absent_follower_that_responds_once_does_not_stay_in_sync),
-        TEST(test_frozen_leader_is_replaced_and_follows_after_thaw),
-        TEST(test_killed_leader_is_replaced_immediately),
-        TEST(test_leader_restart_within_timeout_wakes_followers),
-        TEST(test_failed_leader_replica_is_replaced),
-        TEST(test_failed_leader_replica_whose_wake_ups_are_lost_is_replaced),
-        TEST(test_leader_that_receives_nothing_steps_down),
-        TEST(test_leader_that_cannot_send_is_replaced),
-        TEST(test_group_with_dead_follower_is_quiescent_until_it_returns),
-        TEST(test_follower_wiped_within_timeout_is_refilled),
-        TEST(test_failed_follower_replica_leaves_in_sync_set),
-        TEST(test_follower_cut_off_in_one_direction_deposes_no_leader),
-        TEST(test_short_freeze_of_all_nodes_wakes_no_group),
-        TEST_OWN_CLUSTER(test_frozen_node_causes_elections_only_in_groups_that_it_led),
-        TEST_OWN_CLUSTER(test_frozen_node_on_slow_network_is_replaced_without_split_votes),
-        cmocka_unit_test(test_message_that_is_truncated_or_of_unknown_type_is_rejected),
-        TEST(test_leader_with_wiped_follower_learns_of_repair),
-        TEST(test_leader_that_loses_follower_updates_in_sync_set_without_waking),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

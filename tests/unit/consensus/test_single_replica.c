@@ -2,13 +2,10 @@
  * ones. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { POSITION = 3000, ENTRIES = 500, ENTRY_MEMORY = 64 * 1024 };
 
@@ -26,6 +23,8 @@ static int set_up(void **state)
     sim_run_for(simulated.sim, 3000ull * MS); /* The durable index is written to the journal lazily. */
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 /* Resets the oracle, which still remembers the lost entries. */
 static void reset_oracle(void)
@@ -64,9 +63,8 @@ static void check_replica_serves(void)
     reset_oracle();
 }
 
-static void test_single_replica_keeps_the_entries_after_a_hole(void **state)
+TEST(test_single_replica_keeps_the_entries_after_a_hole)
 {
-    (void)state;
     int64_t end_offset = log_end_offset(raft_group_log(replica()->group));
     simulated_kill(&simulated, 0);
     simulated_corrupt(&simulated, 0, POSITION);
@@ -80,9 +78,8 @@ static void test_single_replica_keeps_the_entries_after_a_hole(void **state)
 }
 
 /* Consumers may have read the lost records, so their offsets must not be reused. */
-static void test_single_replica_continues_if_its_first_entry_is_lost(void **state)
+TEST(test_single_replica_continues_if_its_first_entry_is_lost)
 {
-    (void)state;
     int64_t end_offset = log_end_offset(raft_group_log(replica()->group));
     assert_true(raft_group_trim(replica()->group, INT64_MAX) > 0);
     sim_run_for(simulated.sim, 1000ull * MS);
@@ -97,9 +94,8 @@ static void test_single_replica_continues_if_its_first_entry_is_lost(void **stat
 }
 
 /* A replica that is being filled has such a log if its Raft group began with one voter. */
-static void test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead(void **state)
+TEST(test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead)
 {
-    (void)state;
     journal_put_wiped(cluster->nodes[0].journal, raft_group_id(replica()->group));
     sim_run_for(simulated.sim, 10ull * MS);
     simulated_kill(&simulated, 0);
@@ -107,15 +103,4 @@ static void test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead(v
     simulated_start(&simulated, 0);
     simulated_await_open(&simulated, 0);
     assert_false(simulated_run_until(&simulated, 5000, simulated_has_leader, &simulated));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_single_replica_keeps_the_entries_after_a_hole),
-        TEST(test_single_replica_continues_if_its_first_entry_is_lost),
-        TEST(test_wiped_replica_whose_log_names_it_the_only_voter_does_not_lead),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,9 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/storage/log/log_internal.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, FAST_NS = MS / 10, PAYLOAD = 100 * 1000, MEMORY_BYTES = 8 << 20 };
 
@@ -32,6 +29,8 @@ static int set_up(void **state)
         victim++;
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static uint64_t waiting_bytes(void)
 {
@@ -61,9 +60,8 @@ static void check_catches_up(void)
         assert_int_equal(cluster->nodes[i].consensus->unstored_bytes, 0);
 }
 
-static void test_follower_limits_memory_during_disk_stall_and_then_catches_up(void **state)
+TEST(test_follower_limits_memory_during_disk_stall_and_then_catches_up)
 {
-    (void)state;
     sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
     outrun_follower();
     sim_disk_latency(simulated.hosts[victim], FAST_NS, FAST_NS);
@@ -96,9 +94,8 @@ static bool has_everything(void *data)
 
 /* Other Raft groups may have preallocated space left, and must continue: one of them may deliver the command
  * that frees disk space. */
-static void test_follower_with_full_disk_still_replicates_other_groups(void **state)
+TEST(test_follower_with_full_disk_still_replicates_other_groups)
 {
-    (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
     outrun_follower();
     for (unsigned i = 0; i < 5; i++) {
@@ -117,9 +114,8 @@ static bool is_acknowledged(void *count)
 
 /* The disk is full, but this Raft group's files have preallocated space left, so the follower still counts
  * toward its majority. */
-static void test_follower_with_full_disk_counts_toward_majority_of_other_group(void **state)
+TEST(test_follower_with_full_disk_counts_toward_majority_of_other_group)
 {
-    (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
     outrun_follower();
     struct test_node *other = cluster_leader(cluster, 1);
@@ -136,10 +132,9 @@ static void test_follower_with_full_disk_counts_toward_majority_of_other_group(v
 
 /* The follower drops entries while its disk is stalled. The leader must resend them at increasing
  * intervals. */
-static void test_resends_to_stalled_follower_back_off(void **state)
+TEST(test_resends_to_stalled_follower_back_off)
 {
     enum { BATCH = 500 * 1000 };
-    (void)state;
     sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
     outrun_follower();
     for (unsigned i = 0; i < 3; i++) {
@@ -154,7 +149,7 @@ static void test_resends_to_stalled_follower_back_off(void **state)
 
 /* Each Raft group may accept some entries after the others have filled the node's memory, but the total stays
  * limited. */
-static void test_follower_with_full_disk_limits_memory_across_many_groups(void **state)
+TEST_WITH(test_follower_with_full_disk_limits_memory_across_many_groups, NULL, simulated_tear_down)
 {
     enum { GROUPS = 60, LARGE = 1000 * 1000 };
     *state = &simulated;
@@ -176,9 +171,8 @@ static void test_follower_with_full_disk_limits_memory_across_many_groups(void *
 
 /* After a long time the leader resends very rarely, but the follower must still catch up promptly once it has
  * space. */
-static void test_follower_catches_up_promptly_after_disk_was_full_for_long(void **state)
+TEST(test_follower_catches_up_promptly_after_disk_was_full_for_long)
 {
-    (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
     outrun_follower();
     for (unsigned i = 0; i < 3; i++) {
@@ -211,9 +205,8 @@ static bool another_leads(void *data)
 }
 
 /* Messages from the new leader are held until the old leader's own writes are durable. */
-static void test_deposed_leader_limits_queued_messages_while_its_disk_stalls(void **state)
+TEST(test_deposed_leader_limits_queued_messages_while_its_disk_stalls)
 {
-    (void)state;
     struct test_node *old = leader;
     struct raft_group *g = old->groups[0].group;
     uint64_t peak_bytes = 0;
@@ -235,9 +228,8 @@ static void test_deposed_leader_limits_queued_messages_while_its_disk_stalls(voi
 }
 
 /* The held messages would tell the follower how much it lacks, so its last commit index proves nothing. */
-static void test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term(void **state)
+TEST(test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term)
 {
-    (void)state;
     const unsigned old = leader->id - 1, other = NODES - old - victim;
     const struct raft_group *g = cluster->nodes[victim].groups[0].group;
     sim_run_for(simulated.sim, 200 * MS);
@@ -261,7 +253,7 @@ static void test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term
 }
 
 /* The follower answers heartbeats, but could not vote for a successor of the leader. */
-static void test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_nothing(void **state)
+TEST_WITH(test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_nothing, NULL, simulated_tear_down)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
@@ -279,23 +271,4 @@ static void test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_not
     assert_true(raft_group_under_replicated(g));
     sim_run_for(simulated.sim, stalled_ns);
     assert_false(raft_group_under_replicated(g));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_follower_limits_memory_during_disk_stall_and_then_catches_up),
-        TEST(test_follower_with_full_disk_still_replicates_other_groups),
-        TEST(test_follower_catches_up_promptly_after_disk_was_full_for_long),
-        TEST(test_follower_with_full_disk_counts_toward_majority_of_other_group),
-        TEST(test_resends_to_stalled_follower_back_off),
-        cmocka_unit_test_teardown(test_follower_with_full_disk_limits_memory_across_many_groups,
-                                  simulated_tear_down),
-        TEST(test_deposed_leader_limits_queued_messages_while_its_disk_stalls),
-        TEST(test_follower_is_not_caught_up_while_it_holds_messages_of_newer_term),
-        cmocka_unit_test_teardown(test_follower_of_new_group_leaves_in_sync_set_early_if_it_stores_nothing,
-                                  simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

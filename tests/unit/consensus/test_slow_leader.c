@@ -2,11 +2,8 @@
  * leader loses power before it has stored them. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/consensus_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,
@@ -41,6 +38,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static void propose_for(unsigned ms, size_t payload)
 {
     for (unsigned i = 0; i < ms; i++) {
@@ -56,9 +55,8 @@ static void recover(void)
     sim_run_for(simulated.sim, 20 * stalled_ns);
 }
 
-static void test_commit_does_not_wait_for_stalled_leader_disk(void **state)
+TEST(test_commit_does_not_wait_for_stalled_leader_disk)
 {
-    (void)state;
     uint64_t before = cluster->acked;
     propose_for(100, PAYLOAD);
     assert_in_range(cluster->acked - before, 98, 100);
@@ -92,9 +90,8 @@ static void lose_power(void)
     simulated_settle(&simulated); /* The oracle compares the applied entries of all nodes. */
 }
 
-static void test_power_loss_of_slow_leader_keeps_committed_entries(void **state)
+TEST(test_power_loss_of_slow_leader_keeps_committed_entries)
 {
-    (void)state;
     /* A random part of the unsynced writes survives each power loss. */
     for (unsigned i = 0; i < 10; i++) {
         lose_power();
@@ -103,9 +100,8 @@ static void test_power_loss_of_slow_leader_keeps_committed_entries(void **state)
 }
 
 /* Committed entries that are not on the leader's disk stay in its memory, so their size is limited. */
-static void test_leader_limits_committed_bytes_that_are_not_on_its_disk(void **state)
+TEST(test_leader_limits_committed_bytes_that_are_not_on_its_disk)
 {
-    (void)state;
     uint64_t before = cluster->acked;
     for (unsigned i = 0; i < 100; i++) {
         /* The proposal is rejected if too much is in flight. */
@@ -120,9 +116,8 @@ static void test_leader_limits_committed_bytes_that_are_not_on_its_disk(void **s
 }
 
 /* With one follower down, a majority needs the leader's disk too. */
-static void test_commit_waits_for_leader_disk_when_one_follower_is_down(void **state)
+TEST(test_commit_waits_for_leader_disk_when_one_follower_is_down)
 {
-    (void)state;
     uint64_t before = cluster->acked;
     simulated_kill(&simulated, leader->id % NODES);
     propose_for(20, PAYLOAD);
@@ -130,16 +125,4 @@ static void test_commit_waits_for_leader_disk_when_one_follower_is_down(void **s
     simulated_start(&simulated, leader->id % NODES);
     recover();
     simulated_settle(&simulated);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit_does_not_wait_for_stalled_leader_disk),
-        TEST(test_power_loss_of_slow_leader_keeps_committed_entries),
-        TEST(test_leader_limits_committed_bytes_that_are_not_on_its_disk),
-        TEST(test_commit_waits_for_leader_disk_when_one_follower_is_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

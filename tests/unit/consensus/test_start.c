@@ -2,10 +2,8 @@
  * and catch-ups. These tests use simulated disks. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SEGMENT = 64 * 1024, BATCH = 1000 };
 
@@ -23,6 +21,8 @@ static int set_up(void **state)
     simulated_bring_up(&simulated);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static void on_completed(struct proposal *p, int status)
 {
@@ -67,9 +67,8 @@ static void expect_start(int64_t offset)
     assert_true(simulated_run_until(&simulated, 5000, all_begin_at, &offset));
 }
 
-static void test_log_start_command_is_applied_on_all_replicas(void **state)
+TEST(test_log_start_command_is_applied_on_all_replicas)
 {
-    (void)state;
     simulated_propose(&simulated, 30, BATCH);
     move_start(20);
     simulated_propose(&simulated, 30, BATCH); /* The log continues after the command. */
@@ -78,9 +77,8 @@ static void test_log_start_command_is_applied_on_all_replicas(void **state)
     expect_start(40);
 }
 
-static void test_log_start_offset_survives_restart_of_all_nodes(void **state)
+TEST(test_log_start_offset_survives_restart_of_all_nodes)
 {
-    (void)state;
     simulated_propose(&simulated, 30, BATCH);
     move_start(20);
     expect_start(20);
@@ -95,9 +93,8 @@ static void test_log_start_offset_survives_restart_of_all_nodes(void **state)
 }
 
 /* A replica that was down fetches segment files that contain the commands. */
-static void test_log_start_offset_reaches_replica_through_catchup(void **state)
+TEST(test_log_start_offset_reaches_replica_through_catchup)
 {
-    (void)state;
     unsigned away = cluster_leader(cluster, 0)->id % NODES;
     simulated_kill(&simulated, away);
     for (int64_t i = 1; i <= 10; i++) {
@@ -119,9 +116,8 @@ static bool all_are_trimmed(void *data)
 }
 
 /* The command that moves the log start must itself trigger a snapshot, because no later write will. */
-static void test_moving_log_start_to_end_frees_all_segments_of_idle_group(void **state)
+TEST(test_moving_log_start_to_end_frees_all_segments_of_idle_group)
 {
-    (void)state;
     int64_t end = 30;
     simulated_propose(&simulated, (uint64_t)end, BATCH);
     move_start(end);
@@ -133,16 +129,4 @@ static void test_moving_log_start_to_end_frees_all_segments_of_idle_group(void *
     simulated_propose(&simulated, 30, BATCH);
     simulated_settle(&simulated);
     assert_int_equal(log_start_offset(raft_group_log(group_of(0))), end);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_log_start_command_is_applied_on_all_replicas),
-        TEST(test_log_start_offset_survives_restart_of_all_nodes),
-        TEST(test_log_start_offset_reaches_replica_through_catchup),
-        TEST(test_moving_log_start_to_end_frees_all_segments_of_idle_group),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

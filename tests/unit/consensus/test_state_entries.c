@@ -2,11 +2,9 @@
  */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SEGMENT = 64 * 1024, BATCH = 1000 };
 
@@ -24,6 +22,8 @@ static int set_up(void **state)
     simulated_settle(&simulated);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static struct raft_group *leader(void)
 {
@@ -67,9 +67,8 @@ static void expect_all_applied(uint64_t index)
         assert_int_equal(cluster->nodes[i].groups[0].applied, index);
 }
 
-static void test_state_entry_takes_no_offset_and_forces_no_snapshot(void **state)
+TEST(test_state_entry_takes_no_offset_and_forces_no_snapshot)
 {
-    (void)state;
     simulated_propose(&simulated, 3, BATCH);
     commit_state(100);
     commit_state(5000);
@@ -78,9 +77,8 @@ static void test_state_entry_takes_no_offset_and_forces_no_snapshot(void **state
     assert_int_equal(raft_group_snapshot_index(leader()), 0);
 }
 
-static void test_state_entries_survive_restart_and_catchup(void **state)
+TEST(test_state_entries_survive_restart_and_catchup)
 {
-    (void)state;
     unsigned away = cluster_leader(cluster, 0)->id % NODES;
     simulated_kill(&simulated, away);
     for (size_t i = 0; i < 10; i++) {
@@ -105,9 +103,8 @@ static bool leader_is_trimmed(void *data)
 }
 
 /* The log then starts at a later index, but still at offset 0. */
-static void test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup(void **state)
+TEST(test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup)
 {
-    (void)state;
     unsigned away = cluster_leader(cluster, 0)->id % NODES;
     simulated_kill(&simulated, away);
     for (int i = 0; i < 4; i++)
@@ -126,9 +123,8 @@ static void test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup
     expect_all_applied(last);
 }
 
-static void test_state_entry_passes_the_limit_on_bytes_in_flight(void **state)
+TEST(test_state_entry_passes_the_limit_on_bytes_in_flight)
 {
-    (void)state;
     leader()->consensus->options.inflight_bytes = BATCH;
     assert_true(cluster_propose(cluster, cluster_leader(cluster, 0), 0, BATCH));
     assert_int_equal(raft_group_check_proposal(leader(), 1), ERR_OVERLOADED);
@@ -141,9 +137,8 @@ static void add_state_entry(struct test_group *t)
     propose_state(8);
 }
 
-static void test_proposal_before_the_append_shares_its_flush(void **state)
+TEST(test_proposal_before_the_append_shares_its_flush)
 {
-    (void)state;
     struct test_node *node = cluster_leader(cluster, 0);
     uint64_t flushes = flusher_stats(node->flusher)->flushes;
     uint64_t last = log_last_index(raft_group_log(leader()));
@@ -151,17 +146,4 @@ static void test_proposal_before_the_append_shares_its_flush(void **state)
     simulated_propose(&simulated, 1, BATCH);
     expect_all_applied(last + 2);
     assert_int_equal(flusher_stats(node->flusher)->flushes, flushes + 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_state_entry_takes_no_offset_and_forces_no_snapshot),
-        TEST(test_state_entries_survive_restart_and_catchup),
-        TEST(test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup),
-        TEST(test_state_entry_passes_the_limit_on_bytes_in_flight),
-        TEST(test_proposal_before_the_append_shares_its_flush),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

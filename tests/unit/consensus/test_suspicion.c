@@ -4,12 +4,9 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUPS = 20, HEARTBEAT_MS = 100, TIMEOUT_MS = 500, FAILOVER_MS = 350, STEP_MS = 10 };
 
@@ -61,6 +58,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static struct sim_host *host(unsigned after_leader)
 {
     return simulated.hosts[(leader + after_leader) % cluster->n];
@@ -94,9 +93,8 @@ static bool is_replaced_early(void (*silence)(struct sim_host *host))
     return simulated_run_until(&simulated, FAILOVER_MS, others_lead_all_groups, NULL);
 }
 
-static void test_frozen_node_is_replaced_early_each_time(void **state)
+TEST(test_frozen_node_is_replaced_early_each_time)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     for (unsigned round = 0; round < 6; round++) {
         assert_true(is_replaced_early(sim_host_freeze));
@@ -107,16 +105,14 @@ static void test_frozen_node_is_replaced_early_each_time(void **state)
     }
 }
 
-static void test_isolated_node_of_five_is_replaced_early(void **state)
+TEST(test_isolated_node_of_five_is_replaced_early)
 {
-    (void)state;
     start_cluster(5, SABOTAGE_NONE);
     assert_true(is_replaced_early(sim_host_isolate));
 }
 
-static void test_frozen_node_with_sabotage_is_replaced_late(void **state)
+TEST(test_frozen_node_with_sabotage_is_replaced_late)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_FROZEN_UNNOTICED);
     assert_false(is_replaced_early(sim_host_freeze));
 }
@@ -127,9 +123,8 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     *(int *)req->data = status;
 }
 
-static void test_only_requests_for_leader_fail_when_node_is_silent(void **state)
+TEST(test_only_requests_for_leader_fail_when_node_is_silent)
 {
-    (void)state;
     int for_leader = 1, for_node = 1;
     struct rpc_request requests[] = {{.data = &for_leader}, {.data = &for_node}, {0}};
     const struct rpc_body body = {0};
@@ -155,9 +150,8 @@ static void test_only_requests_for_leader_fail_when_node_is_silent(void **state)
 
 /* ---- false elections ---- */
 
-static void test_minority_that_cannot_hear_leader_holds_no_election(void **state)
+TEST(test_minority_that_cannot_hear_leader_holds_no_election)
 {
-    (void)state;
     start_cluster(5, SABOTAGE_NONE);
     sim_link_cut(host(0), host(1));
     sim_link_cut(host(0), host(2));
@@ -166,9 +160,8 @@ static void test_minority_that_cannot_hear_leader_holds_no_election(void **state
     assert_false(has_held_election());
 }
 
-static void test_stalled_followers_do_not_suspect_leader(void **state)
+TEST(test_stalled_followers_do_not_suspect_leader)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     /* The leader is stalled as well, and continues last. */
     sim_host_freeze(host(0));
@@ -181,9 +174,8 @@ static void test_stalled_followers_do_not_suspect_leader(void **state)
     assert_false(has_held_election());
 }
 
-static void test_reports_delayed_by_network_outage_start_no_election(void **state)
+TEST(test_reports_delayed_by_network_outage_start_no_election)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     sim_host_isolate(host(0));
     sim_host_isolate(host(1));
@@ -207,15 +199,13 @@ static bool stalls_cause_election(enum sabotage sabotage)
     return has_held_election();
 }
 
-static void test_leader_with_growing_stalls_is_kept(void **state)
+TEST(test_leader_with_growing_stalls_is_kept)
 {
-    (void)state;
     assert_false(stalls_cause_election(SABOTAGE_NONE));
 }
 
-static void test_leader_with_growing_stalls_and_sabotage_is_deposed(void **state)
+TEST(test_leader_with_growing_stalls_and_sabotage_is_deposed)
 {
-    (void)state;
     assert_true(stalls_cause_election(SABOTAGE_FALSE_VERDICT));
 }
 
@@ -232,9 +222,8 @@ static void run_loaded(uint64_t ms, size_t entry_bytes)
 }
 
 /* Nodes that share a storage system stall together. No other leader would do better. */
-static void test_stall_of_all_disks_under_load_starts_no_election(void **state)
+TEST(test_stall_of_all_disks_under_load_starts_no_election)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     for (uint64_t ms = 300; ms <= 3000; ms += ms / 2) {
         size_t entry_bytes = ms % 2 == 0 ? 100 : 70000;
@@ -250,9 +239,8 @@ static void test_stall_of_all_disks_under_load_starts_no_election(void **state)
     assert_false(has_held_election());
 }
 
-static void test_distant_nodes_with_jitter_hold_no_election(void **state)
+TEST(test_distant_nodes_with_jitter_hold_no_election)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     sim_network_latency(simulated.sim, 20 * MS, 100 * MS);
     run_busy(2000);
@@ -263,34 +251,12 @@ static void test_distant_nodes_with_jitter_hold_no_election(void **state)
 }
 
 /* The simulated window and this latency limit a link to 10 MB/s, so the frame takes about 400 ms. */
-static void test_heartbeats_behind_large_frame_are_no_silence(void **state)
+TEST(test_heartbeats_behind_large_frame_are_no_silence)
 {
-    (void)state;
     start_cluster(3, SABOTAGE_NONE);
     sim_network_latency(simulated.sim, 12 * MS, 12 * MS);
     assert_true(cluster_propose(cluster, &cluster->nodes[leader], 0, 4 << 20));
     sim_run_for(simulated.sim, 2000ull * MS);
     for (unsigned i = 0; i < cluster->n; i++)
         assert_int_equal(cluster->nodes[i].consensus->peers.counts.suspicions, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_frozen_node_is_replaced_early_each_time),
-        TEST(test_isolated_node_of_five_is_replaced_early),
-        TEST(test_frozen_node_with_sabotage_is_replaced_late),
-        TEST(test_only_requests_for_leader_fail_when_node_is_silent),
-        TEST(test_minority_that_cannot_hear_leader_holds_no_election),
-        TEST(test_stalled_followers_do_not_suspect_leader),
-        TEST(test_reports_delayed_by_network_outage_start_no_election),
-        TEST(test_leader_with_growing_stalls_is_kept),
-        TEST(test_leader_with_growing_stalls_and_sabotage_is_deposed),
-        TEST(test_stall_of_all_disks_under_load_starts_no_election),
-        TEST(test_distant_nodes_with_jitter_hold_no_election),
-        TEST(test_heartbeats_behind_large_frame_are_no_silence),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

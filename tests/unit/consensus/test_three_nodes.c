@@ -2,12 +2,10 @@
 #include "helper_cluster.h"
 #include "node/env/linux/production.h"
 #include "proto/frame.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 20000 }; /* This is far longer than any step takes, even on a slow machine. */
 
@@ -43,17 +41,15 @@ static void stop(struct test_node *node, bool clean)
     assert_true(run_until(&cluster, is_down, node, WAIT_MS));
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     env = env_uv_create(0);
     cluster_init(&cluster, 3, 1, env);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < cluster.n; i++)
         if (cluster.nodes[i].up)
             stop(&cluster.nodes[i], true);
@@ -62,6 +58,8 @@ static int tear_down(void **state)
     env_destroy(env);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Proposes to the current leader until `count` more records are acknowledged. */
 static void propose_acked(uint64_t count, size_t payload)
@@ -78,9 +76,8 @@ static void propose_acked(uint64_t count, size_t payload)
     run_until(&cluster, nothing_in_flight, NULL, WAIT_MS);
 }
 
-static void test_new_group_elects_preferred_leader_and_commits(void **state)
+TEST(test_new_group_elects_preferred_leader_and_commits)
 {
-    (void)state;
     cluster.election_timeout_ms = 5000; /* This prevents another election, even on a busy machine. */
     start_all();
     /* The preferred leader campaigned immediately. */
@@ -90,9 +87,8 @@ static void test_new_group_elects_preferred_leader_and_commits(void **state)
     assert_int_equal(cluster.lost, 0);
 }
 
-static void test_restarts_keep_committed_entries(void **state)
+TEST(test_restarts_keep_committed_entries)
 {
-    (void)state;
     start_all();
     for (int round = 0; round < 3; round++) {
         propose_acked(100, 100);
@@ -112,9 +108,8 @@ static void test_restarts_keep_committed_entries(void **state)
     assert_true(cluster.acked >= before + 10);
 }
 
-static void test_leader_stop_triggers_early_election(void **state)
+TEST(test_leader_stop_triggers_early_election)
 {
-    (void)state;
     /* An election by timeout would miss the test's deadline. */
     cluster.election_timeout_ms = 2 * WAIT_MS;
     cluster.heartbeat_ms = 100;
@@ -145,9 +140,8 @@ static bool three_in_sync(struct test_cluster *c, void *data)
     return raft_group_in_sync_count(data) == 3;
 }
 
-static void test_dead_follower_is_not_in_sync(void **state)
+TEST(test_dead_follower_is_not_in_sync)
 {
-    (void)state;
     /* The long timeout ensures that the follower is not removed from the in-sync set merely because it is
      * silent. */
     cluster.election_timeout_ms = 2 * WAIT_MS;
@@ -164,9 +158,8 @@ static void test_dead_follower_is_not_in_sync(void **state)
     assert_true(run_until(&cluster, all_open, NULL, WAIT_MS));
 }
 
-static void test_follower_catches_up_through_append_entries(void **state)
+TEST(test_follower_catches_up_through_append_entries)
 {
-    (void)state;
     start_all();
     propose_acked(10, 100);
     stop(&cluster.nodes[2], false);
@@ -176,9 +169,8 @@ static void test_follower_catches_up_through_append_entries(void **state)
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
 }
 
-static void test_follower_catches_up_by_fetching_segment_files(void **state)
+TEST(test_follower_catches_up_by_fetching_segment_files)
 {
-    (void)state;
     cluster.entry_memory_bytes = 256 * 1024;
     cluster.election_timeout_ms = STABLE_MS;
     start_all();
@@ -213,9 +205,8 @@ static bool transfer_done(struct test_cluster *c, void *data)
     return ((struct transfer *)data)->done;
 }
 
-static void test_leadership_transfer_loses_nothing_under_load(void **state)
+TEST(test_leadership_transfer_loses_nothing_under_load)
 {
-    (void)state;
     cluster.election_timeout_ms = WAIT_MS; /* The election timeout also limits the transfer. */
     start_all();
     for (uint32_t target = 2; target <= 4; target++) {
@@ -240,9 +231,8 @@ static bool other_leads(struct test_cluster *c, void *data)
     return leader && leader != data;
 }
 
-static void test_minority_commits_nothing(void **state)
+TEST(test_minority_commits_nothing)
 {
-    (void)state;
     cluster.election_timeout_ms = STABLE_MS;
     start_all();
     propose_acked(50, 100);
@@ -281,9 +271,8 @@ static bool read_done(struct test_cluster *c, void *data)
     return ((struct reading *)data)->done;
 }
 
-static void test_read_index_succeeds_only_with_majority(void **state)
+TEST(test_read_index_succeeds_only_with_majority)
 {
-    (void)state;
     cluster.election_timeout_ms = STABLE_MS;
     start_all();
     struct test_node *leader = cluster_leader(&cluster, 0);
@@ -303,9 +292,8 @@ static void test_read_index_succeeds_only_with_majority(void **state)
     assert_int_equal(cut.status, ERR_NOT_LEADER);
 }
 
-static void test_single_node_starts_new_term_after_each_restart(void **state)
+TEST(test_single_node_starts_new_term_after_each_restart)
 {
-    (void)state;
     cluster_close(&cluster);
     cluster_init(&cluster, 1, 1, env);
     cluster.entry_memory_bytes = 64 * 1024;
@@ -337,9 +325,8 @@ static bool all_know_leaders(struct test_cluster *c, void *data)
     return true;
 }
 
-static void test_many_groups_elect_commit_and_fail_over(void **state)
+TEST(test_many_groups_elect_commit_and_fail_over)
 {
-    (void)state;
     cluster_close(&cluster);
     cluster_init(&cluster, 3, 60, env);
     cluster.election_timeout_ms = 2 * WAIT_MS;
@@ -359,23 +346,4 @@ static void test_many_groups_elect_commit_and_fail_over(void **state)
     assert_true(run_until(&cluster, has_leader, NULL, WAIT_MS));
     printf("20 groups failed over after %.1f ms\n", (double)(env_clock_ns(env) - began) / 1e6);
     assert_true(run_until(&cluster, all_know_leaders, NULL, WAIT_MS));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_new_group_elects_preferred_leader_and_commits),
-        TEST(test_restarts_keep_committed_entries),
-        TEST(test_leader_stop_triggers_early_election),
-        TEST(test_dead_follower_is_not_in_sync),
-        TEST(test_follower_catches_up_through_append_entries),
-        TEST(test_follower_catches_up_by_fetching_segment_files),
-        TEST(test_leadership_transfer_loses_nothing_under_load),
-        TEST(test_minority_commits_nothing),
-        TEST(test_read_index_succeeds_only_with_majority),
-        TEST(test_single_node_starts_new_term_after_each_restart),
-        TEST(test_many_groups_elect_commit_and_fail_over),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,9 @@
  * failures. These tests run on simulated hosts. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, WARMUP_MS = 2000, IDLE_MS = 10000 };
 
@@ -26,14 +23,15 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static struct raft_group *leader(void)
 {
     return cluster_leader(cluster, 0)->groups[0].group;
 }
 
-static void test_idle_group_sends_heartbeats_half_as_often(void **state)
+TEST(test_idle_group_sends_heartbeats_half_as_often)
 {
-    (void)state;
     const uint64_t *sent = &cluster_leader(cluster, 0)->consensus->peers.counts.messages_sent;
     uint64_t before = *sent, term = raft_group_term(leader());
     uint64_t heartbeats = (NODES - 1) * IDLE_MS / cluster->heartbeat_ms;
@@ -43,10 +41,9 @@ static void test_idle_group_sends_heartbeats_half_as_often(void **state)
     assert_int_equal(raft_group_term(leader()), term);
 }
 
-static void test_appends_within_two_intervals_replace_heartbeats(void **state)
+TEST(test_appends_within_two_intervals_replace_heartbeats)
 {
     enum { APPENDS = 40 };
-    (void)state;
     struct consensus *c = cluster_leader(cluster, 0)->consensus;
     uint64_t before = c->peers.counts.messages_sent, began_ms = env_now_ms(c->options.env);
     for (unsigned i = 0; i < APPENDS; i++) {
@@ -62,9 +59,8 @@ static void test_appends_within_two_intervals_replace_heartbeats(void **state)
     assert_in_range(messages, APPENDS / 2, APPENDS + APPENDS / 4);
 }
 
-static void test_commit_reaches_followers_with_the_next_heartbeat(void **state)
+TEST(test_commit_reaches_followers_with_the_next_heartbeat)
 {
-    (void)state;
     simulated_propose(&simulated, 1, 100);
     assert_true(simulated_run_until(&simulated, 3 * cluster->heartbeat_ms, simulated_is_settled, &simulated));
 }
@@ -79,9 +75,8 @@ static bool is_led_by_another(void *data)
     return false;
 }
 
-static void test_isolated_idle_leader_is_replaced_in_time(void **state)
+TEST(test_isolated_idle_leader_is_replaced_in_time)
 {
-    (void)state;
     uint32_t silent = cluster_leader(cluster, 0)->id;
     sim_host_isolate(simulated.hosts[silent - 1]);
     /* Allow for two elections, because the first may split the vote. */
@@ -91,25 +86,11 @@ static void test_isolated_idle_leader_is_replaced_in_time(void **state)
     simulated_settle(&simulated);
 }
 
-static void test_isolated_idle_leader_steps_down(void **state)
+TEST(test_isolated_idle_leader_steps_down)
 {
-    (void)state;
     struct raft_group *old = leader();
     uint32_t silent = cluster_leader(cluster, 0)->id;
     sim_host_isolate(simulated.hosts[silent - 1]);
     sim_run_for(simulated.sim, 3 * cluster->election_timeout_ms * MS);
     assert_int_not_equal(raft_group_role(old), RAFT_GROUP_LEADER);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_idle_group_sends_heartbeats_half_as_often),
-        TEST(test_appends_within_two_intervals_replace_heartbeats),
-        TEST(test_commit_reaches_followers_with_the_next_heartbeat),
-        TEST(test_isolated_idle_leader_is_replaced_in_time),
-        TEST(test_isolated_idle_leader_steps_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

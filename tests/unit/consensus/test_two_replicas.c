@@ -1,12 +1,9 @@
 /* In a Raft group of two, each replica has every committed entry. A corrupt replica may therefore vote for
  * the other one, but must not lead. These tests use simulated disks. */
 #include "helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 2, GROUP_ID = 1, IN_THE_FIRST_ENTRY = 40, IN_THE_SECOND = 200, LATER = 3000 };
 
@@ -21,6 +18,8 @@ static int set_up(void **state)
     simulated_bring_up(&simulated);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static void assert_no_leader(void)
 {
@@ -41,28 +40,24 @@ static void check_repair_of(unsigned victim, uint64_t corrupt_at)
     simulated_settle(&simulated);
 }
 
-static void test_corrupt_follower_is_repaired(void **state)
+TEST(test_corrupt_follower_is_repaired)
 {
-    (void)state;
     check_repair_of(1 - simulated_leader(&simulated), LATER);
 }
 
-static void test_corrupt_leader_is_repaired(void **state)
+TEST(test_corrupt_leader_is_repaired)
 {
-    (void)state;
     check_repair_of(simulated_leader(&simulated), LATER);
 }
 
 /* The replica loses even the first entry, which contains libraft's configuration. */
-static void test_replica_is_repaired_after_losing_all_entries(void **state)
+TEST(test_replica_is_repaired_after_losing_all_entries)
 {
-    (void)state;
     check_repair_of(simulated_leader(&simulated), IN_THE_FIRST_ENTRY);
 }
 
-static void test_two_corrupt_replicas_elect_no_leader(void **state)
+TEST(test_two_corrupt_replicas_elect_no_leader)
 {
-    (void)state;
     simulated_fill(&simulated);
     simulated_kill_all(&simulated);
     simulated_corrupt(&simulated, 0, LATER);
@@ -81,9 +76,8 @@ static void corrupt_one_and_wipe_the_other(uint64_t corrupt_at)
     simulated_start_all(&simulated);
 }
 
-static void test_corrupt_replica_does_not_elect_wiped_replica(void **state)
+TEST(test_corrupt_replica_does_not_elect_wiped_replica)
 {
-    (void)state;
     corrupt_one_and_wipe_the_other(IN_THE_SECOND);
     assert_no_leader();
     assert_true(log_last_index(raft_group_log(cluster->nodes[0].groups[0].group)) >= cluster->committed);
@@ -91,9 +85,8 @@ static void test_corrupt_replica_does_not_elect_wiped_replica(void **state)
 }
 
 /* Every new replica writes the same first entry. */
-static void test_wiped_replica_supplies_the_first_entry(void **state)
+TEST(test_wiped_replica_supplies_the_first_entry)
 {
-    (void)state;
     corrupt_one_and_wipe_the_other(IN_THE_FIRST_ENTRY);
     simulated_await_repair(&simulated, 0);
 }
@@ -106,9 +99,8 @@ static bool both_have_joined(void *data)
 }
 
 /* The wiped replica votes for the intact one, and joins after it has applied all earlier entries. */
-static void test_wiped_replica_elects_intact_replica_and_joins(void **state)
+TEST(test_wiped_replica_elects_intact_replica_and_joins)
 {
-    (void)state;
     simulated_fill(&simulated);
     uint64_t committed = cluster->committed;
     simulated_kill_all(&simulated);
@@ -122,9 +114,8 @@ static void test_wiped_replica_elects_intact_replica_and_joins(void **state)
 
 /* The corrupt replica's last entries were never committed. They make its log the more up-to-date one, so
  * libraft would never vote for the other replica. */
-static void test_corrupt_replica_discards_entries_that_candidate_lacks(void **state)
+TEST(test_corrupt_replica_discards_entries_that_candidate_lacks)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned ahead = simulated_leader(&simulated);
     sim_link_cut(simulated.hosts[0], simulated.hosts[1]);
@@ -141,9 +132,8 @@ static void test_corrupt_replica_discards_entries_that_candidate_lacks(void **st
     simulated_await_repair(&simulated, ahead);
 }
 
-static void test_survivor_without_majority_keeps_its_term(void **state)
+TEST(test_survivor_without_majority_keeps_its_term)
 {
-    (void)state;
     unsigned leader = simulated_leader(&simulated);
     const struct raft_group *survivor = cluster->nodes[1 - leader].groups[0].group;
     uint64_t term = raft_group_term(survivor);
@@ -152,21 +142,4 @@ static void test_survivor_without_majority_keeps_its_term(void **state)
     assert_int_equal(raft_group_term(survivor), term);
     simulated_start(&simulated, leader);
     simulated_settle(&simulated);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_corrupt_follower_is_repaired),
-        TEST(test_corrupt_leader_is_repaired),
-        TEST(test_replica_is_repaired_after_losing_all_entries),
-        TEST(test_two_corrupt_replicas_elect_no_leader),
-        TEST(test_corrupt_replica_does_not_elect_wiped_replica),
-        TEST(test_wiped_replica_supplies_the_first_entry),
-        TEST(test_wiped_replica_elects_intact_replica_and_joins),
-        TEST(test_corrupt_replica_discards_entries_that_candidate_lacks),
-        TEST(test_survivor_without_majority_keeps_its_term),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

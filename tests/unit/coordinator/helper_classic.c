@@ -3,13 +3,11 @@
 #include "proto/kafka/errors.h"
 #include "proto/util/memory.h"
 #include "tests/unit/coordinator/helper_classic.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- effects ---- */
 

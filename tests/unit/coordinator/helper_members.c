@@ -1,11 +1,9 @@
 /* Implements the helpers for engine tests with one group and one topic. */
 #include "tests/unit/coordinator/helper_members.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 int members_set_up(void **state)
 {

@@ -1,11 +1,9 @@
 /* Implements the members that poll in engine tests. */
 #include "tests/unit/coordinator/helper_pollers.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 void polling_init(struct polling_client *c, struct world *w, unsigned number)
 {

@@ -5,13 +5,11 @@
 #include "node/env/env.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- effects ---- */
 

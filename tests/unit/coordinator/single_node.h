@@ -3,12 +3,9 @@
 #ifndef UNIT_COORDINATOR_SINGLE_NODE_H
 #define UNIT_COORDINATOR_SINGLE_NODE_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #include "node/coordinator/offsets.h"
 #include "node/storage/throttle.h"

@@ -4,14 +4,12 @@
 #include "node/coordinator/native/assignor.h"
 #include "tests/unit/seed.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MEMBERS = 120, MANY_MEMBERS = 3000, TOPICS = 1000, PARTITIONS = 4000 };
 
@@ -98,9 +96,8 @@ static uint32_t moved(const struct group *g, const int32_t *before)
     return n;
 }
 
-static void test_sticky_assignor_stays_balanced_under_random_membership_changes(void **state)
+TEST(test_sticky_assignor_stays_balanced_under_random_membership_changes)
 {
-    (void)state;
     struct prng random;
     prng_init(&random, unit_seed());
     int32_t before[PARTITIONS];
@@ -254,9 +251,8 @@ static bool in_rack(void *data, uint32_t topic, uint32_t partition, const char *
     return rack[0] == (partition % 3 == 0 ? 'a' : partition % 3 == 1 ? 'b' : 'c');
 }
 
-static void test_sticky_assignor_after_random_changes_equals_exhaustive_search(void **state)
+TEST(test_sticky_assignor_after_random_changes_equals_exhaustive_search)
 {
-    (void)state;
     struct prng random;
     prng_init(&random, unit_seed());
     for (int run = 0; run < 60; run++) {
@@ -285,9 +281,8 @@ static void test_sticky_assignor_after_random_changes_equals_exhaustive_search(v
 
 /* ---- known results ---- */
 
-static void test_sticky_assignor_with_different_subscriptions_evens_out_totals(void **state)
+TEST(test_sticky_assignor_with_different_subscriptions_evens_out_totals)
 {
-    (void)state;
     const uint32_t counts[] = {12, 12};
     struct group *g = group_create(2, counts);
     add_member(g, "");
@@ -300,9 +295,8 @@ static void test_sticky_assignor_with_different_subscriptions_evens_out_totals(v
     free(g);
 }
 
-static void test_sticky_assignor_on_join_moves_partitions_only_to_new_member(void **state)
+TEST(test_sticky_assignor_on_join_moves_partitions_only_to_new_member)
 {
-    (void)state;
     const uint32_t counts[] = {3, 1, 1};
     int32_t before[PARTITIONS];
     struct group *g = group_create(3, counts);
@@ -318,9 +312,8 @@ static void test_sticky_assignor_on_join_moves_partitions_only_to_new_member(voi
 }
 
 /* Member N reads the topics N and N + 1, so only a move at every member evens out the totals. */
-static void test_sticky_assignor_moves_partitions_along_a_chain_of_subscriptions(void **state)
+TEST(test_sticky_assignor_moves_partitions_along_a_chain_of_subscriptions)
 {
-    (void)state;
     uint32_t counts[MEMBERS + 1] = {0};
     for (size_t t = 1; t <= MEMBERS; t++)
         counts[t] = 8;
@@ -339,9 +332,8 @@ static void test_sticky_assignor_moves_partitions_along_a_chain_of_subscriptions
 }
 
 /* The limit on work must leave room for a large group whose members add a topic one after another. */
-static void test_sticky_assignor_during_rollout_in_large_group_keeps_totals_even(void **state)
+TEST(test_sticky_assignor_during_rollout_in_large_group_keeps_totals_even)
 {
-    (void)state;
     uint32_t counts[30];
     for (size_t t = 0; t < 30; t++)
         counts[t] = 120;
@@ -364,9 +356,8 @@ static void test_sticky_assignor_during_rollout_in_large_group_keeps_totals_even
 }
 
 /* With one topic, the minimum number of moves is known exactly. */
-static void test_sticky_assignor_moves_fewest_partitions_for_one_topic(void **state)
+TEST(test_sticky_assignor_moves_fewest_partitions_for_one_topic)
 {
-    (void)state;
     const uint32_t count = 100;
     int32_t before[PARTITIONS];
     struct group *g = group_create(1, &count);
@@ -387,9 +378,8 @@ static void test_sticky_assignor_moves_fewest_partitions_for_one_topic(void **st
     free(g);
 }
 
-static void test_sticky_assignor_assigns_partitions_only_to_subscribers(void **state)
+TEST(test_sticky_assignor_assigns_partitions_only_to_subscribers)
 {
-    (void)state;
     const uint32_t counts[] = {12, 12};
     struct group *g = group_create(2, counts);
     for (int i = 0; i < 4; i++)
@@ -410,9 +400,8 @@ static void test_sticky_assignor_assigns_partitions_only_to_subscribers(void **s
     free(g);
 }
 
-static void test_sticky_assignor_prefers_members_in_same_rack_as_replica(void **state)
+TEST(test_sticky_assignor_prefers_members_in_same_rack_as_replica)
 {
-    (void)state;
     const uint32_t count = 12;
     const char *const racks[] = {"c", "a", "b"};
     struct group *g = group_create(1, &count);
@@ -429,9 +418,8 @@ static void test_sticky_assignor_prefers_members_in_same_rack_as_replica(void **
     free(g);
 }
 
-static void test_range_assignor_assigns_contiguous_partitions(void **state)
+TEST(test_range_assignor_assigns_contiguous_partitions)
 {
-    (void)state;
     const uint32_t counts[] = {7, 3};
     const int32_t expected[] = {0, 0, 0, 1, 1, 2, 2, 0, 1, 2};
     struct group *g = group_create(2, counts);
@@ -442,9 +430,8 @@ static void test_range_assignor_assigns_contiguous_partitions(void **state)
     free(g);
 }
 
-static void test_round_robin_assignor_rotates_over_subscribers(void **state)
+TEST(test_round_robin_assignor_rotates_over_subscribers)
 {
-    (void)state;
     const uint32_t counts[] = {4, 4};
     const int32_t expected[] = {0, 1, 2, 0, 1, 2, 1, 2};
     struct group *g = group_create(2, counts);
@@ -456,9 +443,8 @@ static void test_round_robin_assignor_rotates_over_subscribers(void **state)
     free(g);
 }
 
-static void test_assignors_are_found_by_name(void **state)
+TEST(test_assignors_are_found_by_name)
 {
-    (void)state;
     assert_ptr_equal(assignor_find(""), assign_sticky);
     assert_ptr_equal(assignor_find("sticky"), assign_sticky);
     assert_ptr_equal(assignor_find("range"), assign_range);
@@ -478,9 +464,8 @@ static double measure(struct group *g)
 
 /* Assigns 1,000 partitions to 100 members, as one topic and as 1,000 topics. The time limit allows for
  * sanitizer builds. */
-static void test_sticky_assignor_is_fast_for_1000_partitions(void **state)
+TEST(test_sticky_assignor_is_fast_for_1000_partitions)
 {
-    (void)state;
     static uint32_t ones[TOPICS];
     const uint32_t one_topic = 1000;
     for (size_t i = 0; i < TOPICS; i++)
@@ -502,9 +487,8 @@ static void test_sticky_assignor_is_fast_for_1000_partitions(void **state)
 
 /* Half of the members have too few partitions, but cannot take any from the others because they subscribe to
  * a different topic. A naive search for partitions to move would take seconds. */
-static void test_sticky_assignor_is_fast_for_disjoint_subscriptions(void **state)
+TEST(test_sticky_assignor_is_fast_for_disjoint_subscriptions)
 {
-    (void)state;
     const uint32_t counts[] = {MANY_MEMBERS, 1};
     struct group *g = group_create(2, counts);
     for (uint32_t i = 0; i < MANY_MEMBERS; i++) {
@@ -519,9 +503,8 @@ static void test_sticky_assignor_is_fast_for_disjoint_subscriptions(void **state
     free(g);
 }
 
-static void test_sticky_assignor_limits_a_futile_search_for_moves(void **state)
+TEST(test_sticky_assignor_limits_a_futile_search_for_moves)
 {
-    (void)state;
     static uint32_t counts[TOPICS];
     for (size_t i = 0; i < TOPICS; i++)
         counts[i] = i % 2 == 0 ? 7 : 1;
@@ -536,26 +519,4 @@ static void test_sticky_assignor_limits_a_futile_search_for_moves(void **state)
     for (uint32_t t = 0; t < TOPICS; t++)
         assert_in_range(g->owner[g->topics[t].first], t % 2 * MANY_MEMBERS / 3, MANY_MEMBERS - 1);
     free(g);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sticky_assignor_stays_balanced_under_random_membership_changes),
-        cmocka_unit_test(test_sticky_assignor_after_random_changes_equals_exhaustive_search),
-        cmocka_unit_test(test_sticky_assignor_with_different_subscriptions_evens_out_totals),
-        cmocka_unit_test(test_sticky_assignor_on_join_moves_partitions_only_to_new_member),
-        cmocka_unit_test(test_sticky_assignor_moves_partitions_along_a_chain_of_subscriptions),
-        cmocka_unit_test(test_sticky_assignor_during_rollout_in_large_group_keeps_totals_even),
-        cmocka_unit_test(test_sticky_assignor_moves_fewest_partitions_for_one_topic),
-        cmocka_unit_test(test_sticky_assignor_assigns_partitions_only_to_subscribers),
-        cmocka_unit_test(test_sticky_assignor_prefers_members_in_same_rack_as_replica),
-        cmocka_unit_test(test_range_assignor_assigns_contiguous_partitions),
-        cmocka_unit_test(test_round_robin_assignor_rotates_over_subscribers),
-        cmocka_unit_test(test_assignors_are_found_by_name),
-        cmocka_unit_test(test_sticky_assignor_is_fast_for_1000_partitions),
-        cmocka_unit_test(test_sticky_assignor_is_fast_for_disjoint_subscriptions),
-        cmocka_unit_test(test_sticky_assignor_limits_a_futile_search_for_moves),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

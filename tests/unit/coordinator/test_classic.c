@@ -2,15 +2,15 @@
  * contain. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/coordinator/helper_classic.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_group_reaches_first_generation_after_join_and_sync(void **state)
+TEST_FIXTURE(classic_set_up, classic_tear_down);
+
+TEST(test_group_reaches_first_generation_after_join_and_sync)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -23,7 +23,7 @@ static void test_group_reaches_first_generation_after_join_and_sync(void **state
     assert_string_equal(again->assignment, "all");
 }
 
-static void test_join_without_member_id_returns_member_id_required(void **state)
+TEST(test_join_without_member_id_returns_member_id_required)
 {
     struct classic_world *w = *state;
     struct call *asks = join_as(w, (struct member_options){.needs_member_id = true});
@@ -37,7 +37,7 @@ static void test_join_without_member_id_returns_member_id_required(void **state)
     assert_int_equal(join(w, late->member_id)->error, KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void test_join_of_new_member_starts_rebalance(void **state)
+TEST(test_join_of_new_member_starts_rebalance)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -58,7 +58,7 @@ static void test_join_of_new_member_starts_rebalance(void **state)
                      KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_member_is_removed_if_it_misses_join_deadline(void **state)
+TEST(test_member_is_removed_if_it_misses_join_deadline)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -73,7 +73,7 @@ static void test_member_is_removed_if_it_misses_join_deadline(void **state)
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void test_member_is_removed_if_it_misses_sync_deadline(void **state)
+TEST(test_member_is_removed_if_it_misses_sync_deadline)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -91,7 +91,7 @@ static void test_member_is_removed_if_it_misses_sync_deadline(void **state)
     assert_int_equal(heartbeat(w, one->member_id, 1), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_member_is_removed_after_session_timeout_or_leave(void **state)
+TEST(test_member_is_removed_after_session_timeout_or_leave)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -110,7 +110,7 @@ static void test_member_is_removed_after_session_timeout_or_leave(void **state)
     assert_int_equal(classic_table_find(&w->table, "g")->generation, 3);
 }
 
-static void test_failover_of_stable_group_causes_no_rebalance(void **state)
+TEST(test_failover_of_stable_group_causes_no_rebalance)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -123,7 +123,7 @@ static void test_failover_of_stable_group_causes_no_rebalance(void **state)
     assert_string_equal(again->assignment, "all");
 }
 
-static void test_unreplicated_assignment_is_discarded_after_failover(void **state)
+TEST(test_unreplicated_assignment_is_discarded_after_failover)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -134,7 +134,7 @@ static void test_unreplicated_assignment_is_discarded_after_failover(void **stat
     assert_int_equal(heartbeat(w, one->member_id, 1), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void test_static_member_restart_keeps_generation_and_assignment(void **state)
+TEST(test_static_member_restart_keeps_generation_and_assignment)
 {
     struct classic_world *w = *state;
     struct call *first = join_as(w, (struct member_options){.instance_id = "i"});
@@ -156,7 +156,7 @@ static void test_static_member_restart_keeps_generation_and_assignment(void **st
     assert_int_equal(changed->generation, 2);
 }
 
-static void test_member_stays_in_group_after_losing_connection(void **state)
+TEST(test_member_stays_in_group_after_losing_connection)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -175,7 +175,7 @@ static void test_member_stays_in_group_after_losing_connection(void **state)
 }
 
 /* The member may have waited longer than its session timeout, so the timeout must restart. */
-static void test_session_timeout_restarts_when_connection_is_lost_during_join(void **state)
+TEST(test_session_timeout_restarts_when_connection_is_lost_during_join)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -190,7 +190,7 @@ static void test_session_timeout_restarts_when_connection_is_lost_during_join(vo
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_last_seen_time_is_not_in_future_after_rejoin(void **state)
+TEST(test_last_seen_time_is_not_in_future_after_rejoin)
 {
     struct classic_world *w = *state;
     struct classic_view view;
@@ -203,7 +203,7 @@ static void test_last_seen_time_is_not_in_future_after_rejoin(void **state)
 
 /* A single LeaveGroup request may list thousands of members, so each lookup must be fast even in a large
  * group. */
-static void test_member_lookup_in_large_group_is_fast(void **state)
+TEST(test_member_lookup_in_large_group_is_fast)
 {
     struct classic_world *w = *state;
     enum { MANY = 10000, LEAVES = 32768 };
@@ -272,7 +272,7 @@ static void send_arbitrary_request(struct classic_world *w, unsigned *seed)
 }
 
 /* The state machine of the members, and the check of their group, abort on a violation. */
-static void test_any_request_in_any_state_gets_a_response(void **state)
+TEST(test_any_request_in_any_state_gets_a_response)
 {
     for (unsigned run = 0; run < 2000; run++) {
         unsigned seed = run;
@@ -293,27 +293,4 @@ static void test_any_request_in_any_state_gets_a_response(void **state)
             if (!w->calls[i].completed)
                 fail_msg("run %u: request %u has no response", run, i);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, classic_set_up, classic_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_group_reaches_first_generation_after_join_and_sync),
-        TEST(test_join_without_member_id_returns_member_id_required),
-        TEST(test_join_of_new_member_starts_rebalance),
-        TEST(test_member_is_removed_if_it_misses_join_deadline),
-        TEST(test_member_is_removed_if_it_misses_sync_deadline),
-        TEST(test_member_is_removed_after_session_timeout_or_leave),
-        TEST(test_failover_of_stable_group_causes_no_rebalance),
-        TEST(test_unreplicated_assignment_is_discarded_after_failover),
-        TEST(test_static_member_restart_keeps_generation_and_assignment),
-        TEST(test_member_stays_in_group_after_losing_connection),
-        TEST(test_session_timeout_restarts_when_connection_is_lost_during_join),
-        TEST(test_last_seen_time_is_not_in_future_after_rejoin),
-        TEST(test_any_request_in_any_state_gets_a_response),
-        TEST(test_member_lookup_in_large_group_is_fast),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

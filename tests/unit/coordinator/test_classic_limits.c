@@ -2,13 +2,13 @@
  * and memory. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/coordinator/helper_classic.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_incompatible_join_or_commit_is_rejected(void **state)
+TEST_FIXTURE(classic_set_up, classic_tear_down);
+
+TEST(test_incompatible_join_or_commit_is_rejected)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -36,7 +36,7 @@ static void test_incompatible_join_or_commit_is_rejected(void **state)
                      KAFKA_ERR_ILLEGAL_GENERATION);
 }
 
-static void test_join_beyond_member_limit_is_rejected(void **state)
+TEST(test_join_beyond_member_limit_is_rejected)
 {
     struct classic_world *w = *state;
     for (unsigned i = 0; i < w->settings.members_max; i++)
@@ -46,7 +46,7 @@ static void test_join_beyond_member_limit_is_rejected(void **state)
 
 /* A full group still accepts two kinds of join: a member whose pending id is already counted, and a restarted
  * static member, which replaces its own entry. */
-static void test_full_group_accepts_pending_and_static_members(void **state)
+TEST(test_full_group_accepts_pending_and_static_members)
 {
     struct classic_world *w = *state;
     assert_false(join_as(w, (struct member_options){.instance_id = "till-1"})->completed);
@@ -59,7 +59,7 @@ static void test_full_group_accepts_pending_and_static_members(void **state)
     assert_int_equal(join(w, "")->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
 }
 
-static void test_join_beyond_group_metadata_limit_is_rejected(void **state)
+TEST(test_join_beyond_group_metadata_limit_is_rejected)
 {
     struct classic_world *w = *state;
     char large[BYTES_MAX / 4]; /* The join sends this metadata for each of two protocols. */
@@ -73,7 +73,7 @@ static void test_join_beyond_group_metadata_limit_is_rejected(void **state)
 }
 
 /* Existing members may rejoin, while new members get a permanent error. */
-static void test_join_beyond_node_memory_limit_is_rejected(void **state)
+TEST(test_join_beyond_node_memory_limit_is_rejected)
 {
     struct classic_world *w = *state;
     assert_false(join_as(w, (struct member_options){.instance_id = "till-1"})->completed);
@@ -111,7 +111,7 @@ static int16_t assign_again(struct classic_world *w, const char *id, const char 
     return synced->error;
 }
 
-static void test_full_table_accepts_only_updates_that_do_not_grow_it(void **state)
+TEST(test_full_table_accepts_only_updates_that_do_not_grow_it)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -126,7 +126,7 @@ static void test_full_table_accepts_only_updates_that_do_not_grow_it(void **stat
     assert_int_equal(assign_again(w, one->member_id, "all"), KAFKA_ERR_NONE);
 }
 
-static void test_assignment_in_flight_counts_toward_table_limit(void **state)
+TEST(test_assignment_in_flight_counts_toward_table_limit)
 {
     struct classic_world *w = *state;
     char large[BYTES_MAX / 2] = "", more[BYTES_MAX / 4] = "";
@@ -144,7 +144,7 @@ static void test_assignment_in_flight_counts_toward_table_limit(void **state)
     assert_false(join_as(w, other)->completed);
 }
 
-static void test_oversized_assignment_is_rejected(void **state)
+TEST(test_oversized_assignment_is_rejected)
 {
     struct classic_world *w = *state;
     char large[BYTES_MAX + 1];
@@ -161,7 +161,7 @@ static void test_oversized_assignment_is_rejected(void **state)
     assert_int_equal(state_of(w), CLASSIC_PREPARING);
 }
 
-static void test_join_with_too_many_protocols_is_rejected(void **state)
+TEST(test_join_with_too_many_protocols_is_rejected)
 {
     struct classic_world *w = *state;
     struct classic_protocol protocols[CLASSIC_PROTOCOLS_MAX + 1];
@@ -199,7 +199,7 @@ static int16_t one_more_group(struct classic_world *w)
     return call->error;
 }
 
-static void test_new_group_beyond_group_limit_is_rejected(void **state)
+TEST(test_new_group_beyond_group_limit_is_rejected)
 {
     struct classic_world *w = *state;
     struct classic_view view;
@@ -212,7 +212,7 @@ static void test_new_group_beyond_group_limit_is_rejected(void **state)
     assert_false(join_as(w, (struct member_options){.group = group_names[0]})->completed);
 }
 
-static void test_deleted_group_no_longer_counts_toward_group_limit(void **state)
+TEST(test_deleted_group_no_longer_counts_toward_group_limit)
 {
     struct classic_world *w = *state;
     fill_with_groups(w);
@@ -230,7 +230,7 @@ static void test_deleted_group_no_longer_counts_toward_group_limit(void **state)
 }
 
 /* A group with only a pending member id counts toward the limit until that id expires. */
-static void test_group_with_only_expired_pending_ids_is_removed(void **state)
+TEST(test_group_with_only_expired_pending_ids_is_removed)
 {
     struct classic_world *w = *state;
     for (unsigned i = 0; i < w->settings.groups_max; i++)
@@ -242,7 +242,7 @@ static void test_group_with_only_expired_pending_ids_is_removed(void **state)
     assert_int_equal(one_more_group(w), KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
-static void test_group_limit_is_enforced_after_failover(void **state)
+TEST(test_group_limit_is_enforced_after_failover)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -251,26 +251,4 @@ static void test_group_limit_is_enforced_after_failover(void **state)
         assert_false(join_as(w, (struct member_options){.group = group_names[i]})->completed);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_NONE);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, classic_set_up, classic_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_incompatible_join_or_commit_is_rejected),
-        TEST(test_join_beyond_member_limit_is_rejected),
-        TEST(test_full_group_accepts_pending_and_static_members),
-        TEST(test_join_beyond_group_metadata_limit_is_rejected),
-        TEST(test_join_beyond_node_memory_limit_is_rejected),
-        TEST(test_full_table_accepts_only_updates_that_do_not_grow_it),
-        TEST(test_assignment_in_flight_counts_toward_table_limit),
-        TEST(test_oversized_assignment_is_rejected),
-        TEST(test_join_with_too_many_protocols_is_rejected),
-        TEST(test_new_group_beyond_group_limit_is_rejected),
-        TEST(test_deleted_group_no_longer_counts_toward_group_limit),
-        TEST(test_group_with_only_expired_pending_ids_is_removed),
-        TEST(test_group_limit_is_enforced_after_failover),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

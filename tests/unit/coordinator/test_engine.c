@@ -1,12 +1,12 @@
 /* Tests the assignments that the engine makes as members join, leave, hang and time out. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_first_member_gets_all_partitions(void **state)
+TEST_FIXTURE(members_set_up, members_tear_down);
+
+TEST(test_first_member_gets_all_partitions)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
@@ -17,7 +17,7 @@ static void test_first_member_gets_all_partitions(void **state)
     assert_int_equal(w->transitions_started, 1);
 }
 
-static void test_join_response_is_sent_only_after_commit(void **state)
+TEST(test_join_response_is_sent_only_after_commit)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
@@ -33,7 +33,7 @@ static void test_join_response_is_sent_only_after_commit(void **state)
     assert_int_equal(c->reading.count, 12);
 }
 
-static void test_concurrent_joins_are_replicated_as_one_group_change(void **state)
+TEST(test_concurrent_joins_are_replicated_as_one_group_change)
 {
     struct world *w = *state;
     join_many(w, 6);
@@ -42,7 +42,7 @@ static void test_concurrent_joins_are_replicated_as_one_group_change(void **stat
         assert_int_equal(w->clients[i].reading.count, 2);
 }
 
-static void test_join_revokes_only_moved_partitions(void **state)
+TEST(test_join_revokes_only_moved_partitions)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -58,7 +58,7 @@ static void test_join_revokes_only_moved_partitions(void **state)
     }
 }
 
-static void test_revoked_partition_is_reassigned_only_after_release(void **state)
+TEST(test_revoked_partition_is_reassigned_only_after_release)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -84,7 +84,7 @@ static void test_revoked_partition_is_reassigned_only_after_release(void **state
     world_check_stable(w, GROUP);
 }
 
-static void test_leave_reassigns_partitions_to_remaining_members(void **state)
+TEST(test_leave_reassigns_partitions_to_remaining_members)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -99,7 +99,7 @@ static void test_leave_reassigns_partitions_to_remaining_members(void **state)
     assert_int_equal(may_commit(w, &w->clients[1], 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void test_extra_members_stay_idle_when_members_outnumber_partitions(void **state)
+TEST(test_extra_members_stay_idle_when_members_outnumber_partitions)
 {
     struct world *w = *state;
     join_many(w, 15);
@@ -117,7 +117,7 @@ static void test_extra_members_stay_idle_when_members_outnumber_partitions(void 
     world_check_stable(w, GROUP);
 }
 
-static void test_group_is_marked_empty_when_last_member_leaves(void **state)
+TEST(test_group_is_marked_empty_when_last_member_leaves)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -136,7 +136,7 @@ static void test_group_is_marked_empty_when_last_member_leaves(void **state)
 
 /* ---- timeouts ---- */
 
-static void test_disconnected_member_is_removed_after_grace_period(void **state)
+TEST(test_disconnected_member_is_removed_after_grace_period)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -149,7 +149,7 @@ static void test_disconnected_member_is_removed_after_grace_period(void **state)
     assert_int_equal(may_commit(w, &w->clients[1], 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void test_reconnect_within_grace_period_moves_no_partitions(void **state)
+TEST(test_reconnect_within_grace_period_moves_no_partitions)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -167,7 +167,7 @@ static void test_reconnect_within_grace_period_moves_no_partitions(void **state)
     assert_int_equal(c->reading.count, 6);
 }
 
-static void test_member_without_heartbeats_is_removed_after_session_timeout(void **state)
+TEST(test_member_without_heartbeats_is_removed_after_session_timeout)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -182,7 +182,7 @@ static void test_member_without_heartbeats_is_removed_after_session_timeout(void
     assert_int_equal(w->clients[1].reading.count, 6); /* The member has rejoined. */
 }
 
-static void test_offset_commit_counts_as_heartbeat(void **state)
+TEST(test_offset_commit_counts_as_heartbeat)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -196,7 +196,7 @@ static void test_offset_commit_counts_as_heartbeat(void **state)
     assert_int_equal(w->transition_count, 1);
 }
 
-static void test_member_is_removed_if_it_keeps_revoked_partitions(void **state)
+TEST(test_member_is_removed_if_it_keeps_revoked_partitions)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -219,7 +219,7 @@ static void test_member_is_removed_if_it_keeps_revoked_partitions(void **state)
     assert_int_equal(may_commit(w, old, 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void test_disconnect_during_join_starts_grace_period(void **state)
+TEST(test_disconnect_during_join_starts_grace_period)
 {
     struct world *w = *state;
     struct client *c = join_one(w, 0);
@@ -233,7 +233,7 @@ static void test_disconnect_during_join_starts_grace_period(void **state)
 }
 
 /* The coordinator's process is paused for a minute. It must not count that time against the members. */
-static void test_paused_coordinator_expires_no_members(void **state)
+TEST(test_paused_coordinator_expires_no_members)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -250,7 +250,7 @@ static void test_paused_coordinator_expires_no_members(void **state)
 
 /* ---- coordinator failures ---- */
 
-static void test_failover_moves_no_partitions(void **state)
+TEST(test_failover_moves_no_partitions)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -271,7 +271,7 @@ static void test_failover_moves_no_partitions(void **state)
     assert_int_equal(w->deaths, 0);
 }
 
-static void test_new_coordinator_waits_full_session_timeout_for_members(void **state)
+TEST(test_new_coordinator_waits_full_session_timeout_for_members)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -285,7 +285,7 @@ static void test_new_coordinator_waits_full_session_timeout_for_members(void **s
     assert_int_equal(w->clients[0].reading.count, 12);
 }
 
-static void test_group_change_is_retried_after_replication_fails(void **state)
+TEST(test_group_change_is_retried_after_replication_fails)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -297,31 +297,4 @@ static void test_group_change_is_retried_after_replication_fails(void **state)
     world_settle(w, 500);
     assert_int_equal(w->deaths, 1);
     assert_int_equal(w->clients[0].reading.count, 12);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_first_member_gets_all_partitions),
-        TEST(test_join_response_is_sent_only_after_commit),
-        TEST(test_concurrent_joins_are_replicated_as_one_group_change),
-        TEST(test_join_revokes_only_moved_partitions),
-        TEST(test_revoked_partition_is_reassigned_only_after_release),
-        TEST(test_leave_reassigns_partitions_to_remaining_members),
-        TEST(test_extra_members_stay_idle_when_members_outnumber_partitions),
-        TEST(test_group_is_marked_empty_when_last_member_leaves),
-        TEST(test_disconnected_member_is_removed_after_grace_period),
-        TEST(test_reconnect_within_grace_period_moves_no_partitions),
-        TEST(test_member_without_heartbeats_is_removed_after_session_timeout),
-        TEST(test_offset_commit_counts_as_heartbeat),
-        TEST(test_member_is_removed_if_it_keeps_revoked_partitions),
-        TEST(test_disconnect_during_join_starts_grace_period),
-        TEST(test_paused_coordinator_expires_no_members),
-        TEST(test_failover_moves_no_partitions),
-        TEST(test_new_coordinator_waits_full_session_timeout_for_members),
-        TEST(test_group_change_is_retried_after_replication_fails),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,11 @@
 /* Tests the engine with members that poll (KIP-848). */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_pollers.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { POLLERS = 3 };
 
@@ -28,6 +26,8 @@ static int tear_down(void **state)
         polling_close(&pollers[i]);
     return members_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void beat(struct polling_client *p)
 {
@@ -51,7 +51,7 @@ static int commit(struct world *w, const struct polling_client *p, int64_t epoch
     return engine_check_commit(w->engine, GROUP, p->id, epoch, &partition, 1, w->time, &waiter, NULL);
 }
 
-static void test_heartbeat_without_change_completes_immediately(void **state)
+TEST(test_heartbeat_without_change_completes_immediately)
 {
     struct world *w = *state;
     polling_settle(a, 1);
@@ -68,9 +68,8 @@ static void test_heartbeat_without_change_completes_immediately(void **state)
     assert_int_equal(w->record_count, records);
 }
 
-static void test_partition_moves_only_after_report(void **state)
+TEST(test_partition_moves_only_after_report)
 {
-    (void)state;
     polling_settle(a, 1);
     assert_int_equal(a->interval_ms, 250);
     beat(b);
@@ -87,7 +86,7 @@ static void test_partition_moves_only_after_report(void **state)
     assert_int_equal(b->interval_ms, 250);
 }
 
-static void test_member_gets_partitions_only_after_releasing_others(void **state)
+TEST(test_member_gets_partitions_only_after_releasing_others)
 {
     polling_settle(a, 1);
     world_add_topic(*state, "returns", 4);
@@ -100,7 +99,7 @@ static void test_member_gets_partitions_only_after_releasing_others(void **state
     assert_int_equal(a->target.count, 4);
 }
 
-static void test_revocation_withholds_partitions_that_were_not_sent(void **state)
+TEST(test_revocation_withholds_partitions_that_were_not_sent)
 {
     struct world *w = *state;
     a->regex = "returns";
@@ -116,7 +115,7 @@ static void test_revocation_withholds_partitions_that_were_not_sent(void **state
     assert_int_equal(a->target.count, 8);
 }
 
-static void test_partition_never_sent_moves_immediately(void **state)
+TEST(test_partition_never_sent_moves_immediately)
 {
     polling_settle(a, 1);
     world_add_topic(*state, "returns", 4);
@@ -133,7 +132,7 @@ static void test_partition_never_sent_moves_immediately(void **state)
     assert_int_equal(b->target.count, 4);
 }
 
-static void test_report_from_before_assignment_counts_only_after_session_timeout(void **state)
+TEST(test_report_from_before_assignment_counts_only_after_session_timeout)
 {
     beat(a); /* It reports no partitions, and has not taken up the 12 that it receives. */
     beat(b);
@@ -144,7 +143,7 @@ static void test_report_from_before_assignment_counts_only_after_session_timeout
     assert_int_equal(a->fenced, 0);
 }
 
-static void test_member_that_keeps_revoked_partition_is_removed(void **state)
+TEST(test_member_that_keeps_revoked_partition_is_removed)
 {
     polling_settle(a, 1);
     beat(b);
@@ -155,7 +154,7 @@ static void test_member_that_keeps_revoked_partition_is_removed(void **state)
     assert_int_not_equal(b->target.count, 0);
 }
 
-static void test_silent_member_is_removed_after_session_timeout(void **state)
+TEST(test_silent_member_is_removed_after_session_timeout)
 {
     polling_settle(a, 1);
     world_settle(*state, 9000);
@@ -164,7 +163,7 @@ static void test_silent_member_is_removed_after_session_timeout(void **state)
     assert_int_equal(polling_call(a, a->epoch), ERR_UNKNOWN_MEMBER);
 }
 
-static void test_heartbeat_during_transition_waits_for_its_outcome(void **state)
+TEST(test_heartbeat_during_transition_waits_for_its_outcome)
 {
     struct world *w = *state;
     polling_settle(a, 1);
@@ -178,7 +177,7 @@ static void test_heartbeat_during_transition_waits_for_its_outcome(void **state)
     assert_int_equal(a->target.count, 6);
 }
 
-static void test_lost_responses_and_failover_fence_no_member(void **state)
+TEST(test_lost_responses_and_failover_fence_no_member)
 {
     struct world *w = *state;
     polling_settle(pollers, 2);
@@ -196,9 +195,8 @@ static void test_lost_responses_and_failover_fence_no_member(void **state)
     }
 }
 
-static void test_heartbeat_with_foreign_epoch_is_fenced(void **state)
+TEST(test_heartbeat_with_foreign_epoch_is_fenced)
 {
-    (void)state;
     assert_int_equal(polling_call(a, 1), ERR_UNKNOWN_MEMBER);
     polling_settle(pollers, 2);
     assert_int_equal(polling_call(c, 1), ERR_UNKNOWN_MEMBER);
@@ -206,7 +204,7 @@ static void test_heartbeat_with_foreign_epoch_is_fenced(void **state)
     assert_int_equal(polling_call(b, 1), ERR_FENCED_EPOCH); /* It joined in epoch 2. */
 }
 
-static void test_static_member_is_replaced_only_after_stepping_away(void **state)
+TEST(test_static_member_is_replaced_only_after_stepping_away)
 {
     struct world *w = *state;
     b->instance_id = c->instance_id = "till";
@@ -223,9 +221,8 @@ static void test_static_member_is_replaced_only_after_stepping_away(void **state
     assert_int_equal(a->epoch, epoch);
 }
 
-static void test_member_that_is_away_delays_no_revocation(void **state)
+TEST(test_member_that_is_away_delays_no_revocation)
 {
-    (void)state;
     a->instance_id = "till";
     polling_settle(a, 1);
     assert_int_equal(polling_call(a, POLL_STEP_AWAY), 0);
@@ -233,7 +230,7 @@ static void test_member_that_is_away_delays_no_revocation(void **state)
     assert_int_equal(b->target.count, 6);
 }
 
-static void test_commit_with_earlier_epoch_needs_ownership(void **state)
+TEST(test_commit_with_earlier_epoch_needs_ownership)
 {
     polling_settle(a, 1);
     int32_t first = a->epoch;
@@ -244,7 +241,7 @@ static void test_commit_with_earlier_epoch_needs_ownership(void **state)
 }
 
 /* The other member may have processed the same records in between (KIP-1251). */
-static void test_commit_from_before_a_partition_was_regained_is_rejected(void **state)
+TEST(test_commit_from_before_a_partition_was_regained_is_rejected)
 {
     polling_settle(a, 1);
     int32_t first = a->epoch;
@@ -260,7 +257,7 @@ static void test_commit_from_before_a_partition_was_regained_is_rejected(void **
     }
 }
 
-static void test_range_assignor_of_later_member_keeps_partition_numbers_together(void **state)
+TEST(test_range_assignor_of_later_member_keeps_partition_numbers_together)
 {
     world_add_topic(*state, "returns", 12);
     a->regex = b->regex = "returns";
@@ -272,7 +269,7 @@ static void test_range_assignor_of_later_member_keeps_partition_numbers_together
         assert_int_equal(a->reading.items[i].partition, i % 6);
 }
 
-static void test_regex_selects_later_topics_but_not_internal_ones(void **state)
+TEST(test_regex_selects_later_topics_but_not_internal_ones)
 {
     a->topic = NULL;
     a->regex = "_*ret.*";
@@ -290,7 +287,7 @@ static bool may_describe_returns(void *data, const Flotilla__MemberValue *member
     return strcmp(topic, "returns") == 0;
 }
 
-static void test_regex_selects_only_topics_that_member_may_describe(void **state)
+TEST(test_regex_selects_only_topics_that_member_may_describe)
 {
     struct world *w = *state;
     w->may_describe_topic = may_describe_returns;
@@ -301,10 +298,9 @@ static void test_regex_selects_only_topics_that_member_may_describe(void **state
     assert_int_equal(a->reading.count, 4);
 }
 
-static void test_regex_with_too_many_states_fails_heartbeat(void **state)
+TEST(test_regex_with_too_many_states_fails_heartbeat)
 {
     char regex[2048] = "o";
-    (void)state;
     for (unsigned i = 0; i < 600; i++)
         strcat(regex, "|o");
     a->regex = regex;
@@ -325,7 +321,7 @@ static void subscribe_and_add_undecidable_topic(struct world *w)
     world_run(w);
 }
 
-static void test_regex_that_cannot_decide_a_name_fails_heartbeat(void **state)
+TEST(test_regex_that_cannot_decide_a_name_fails_heartbeat)
 {
     subscribe_and_add_undecidable_topic(*state);
     assert_int_equal(polling_call(a, a->epoch), ERR_INVALID_PATTERN);
@@ -333,7 +329,7 @@ static void test_regex_that_cannot_decide_a_name_fails_heartbeat(void **state)
     assert_int_equal(polling_call(a, POLL_JOIN), ERR_INVALID_PATTERN);
 }
 
-static void test_regex_ignores_undecided_name_that_member_may_not_describe(void **state)
+TEST(test_regex_ignores_undecided_name_that_member_may_not_describe)
 {
     struct world *w = *state;
     w->may_describe_topic = may_describe_returns;
@@ -342,7 +338,7 @@ static void test_regex_ignores_undecided_name_that_member_may_not_describe(void 
     assert_int_equal(a->reading.count, 4);
 }
 
-static void test_native_and_polling_members_share_group(void **state)
+TEST(test_native_and_polling_members_share_group)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -354,47 +350,4 @@ static void test_native_and_polling_members_share_group(void **state)
     assert_int_equal(polling_call(b, POLL_LEAVE), ERR_UNKNOWN_MEMBER);
     assert_int_equal(polling_call(a, POLL_LEAVE), 0);
     assert_int_equal(w->clients[0].reading.count, 12);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_heartbeat_without_change_completes_immediately, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_partition_moves_only_after_report, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_member_gets_partitions_only_after_releasing_others, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_revocation_withholds_partitions_that_were_not_sent, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_partition_never_sent_moves_immediately, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_report_from_before_assignment_counts_only_after_session_timeout,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_member_that_keeps_revoked_partition_is_removed, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_silent_member_is_removed_after_session_timeout, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_heartbeat_during_transition_waits_for_its_outcome, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_lost_responses_and_failover_fence_no_member, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_heartbeat_with_foreign_epoch_is_fenced, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_static_member_is_replaced_only_after_stepping_away, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_member_that_is_away_delays_no_revocation, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_commit_with_earlier_epoch_needs_ownership, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_commit_from_before_a_partition_was_regained_is_rejected, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_range_assignor_of_later_member_keeps_partition_numbers_together,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_selects_later_topics_but_not_internal_ones, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_with_too_many_states_fails_heartbeat, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_that_cannot_decide_a_name_fails_heartbeat, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_ignores_undecided_name_that_member_may_not_describe,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_native_and_polling_members_share_group, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_regex_selects_only_topics_that_member_may_describe, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

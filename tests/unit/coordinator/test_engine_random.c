@@ -6,13 +6,11 @@
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_pollers.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RUNS = 60, EVENTS = 400, POLLERS = 4, POLLER_EVENTS = 1500 };
 
@@ -318,21 +316,12 @@ static void run_seeds(void (*run_one)(uint64_t seed))
     fprintf(stderr, "\n");
 }
 
-static void test_engine_keeps_invariants_under_random_events(void **state)
+TEST(test_engine_keeps_invariants_under_random_events)
 {
-    (void)state;
     run_seeds(run);
 }
 
-static void test_engine_keeps_invariants_with_members_that_poll(void **state)
+TEST(test_engine_keeps_invariants_with_members_that_poll)
 {
-    (void)state;
     run_seeds(run_with_pollers);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_keeps_invariants_under_random_events),
-                                       cmocka_unit_test(test_engine_keeps_invariants_with_members_that_poll)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

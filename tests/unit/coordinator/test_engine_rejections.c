@@ -2,17 +2,17 @@
  * limits. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void on_wait_over(struct engine_waiter *waiter)
 {
     waiter->cb = NULL;
 }
 
-static void test_offset_commit_waits_while_group_change_is_replicated(void **state)
+TEST_FIXTURE(members_set_up, members_tear_down);
+
+TEST(test_offset_commit_waits_while_group_change_is_replicated)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -38,7 +38,7 @@ static void test_offset_commit_waits_while_group_change_is_replicated(void **sta
                      ERR_GROUP_NOT_EMPTY);
 }
 
-static void test_commit_for_unowned_partition_is_fenced(void **state)
+TEST(test_commit_for_unowned_partition_is_fenced)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -52,7 +52,7 @@ static void test_commit_for_unowned_partition_is_fenced(void **state)
 }
 
 /* The member times out, another member takes over its partitions, and it then rejoins with the same id. */
-static void test_commit_from_earlier_membership_is_fenced(void **state)
+TEST(test_commit_from_earlier_membership_is_fenced)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -78,7 +78,7 @@ static void test_commit_from_earlier_membership_is_fenced(void **state)
                      ERR_FENCED_MEMBER);
 }
 
-static void test_request_from_unknown_member_is_rejected(void **state)
+TEST(test_request_from_unknown_member_is_rejected)
 {
     struct world *w = *state;
     struct client *c = world_client(w, 0, GROUP);
@@ -95,7 +95,7 @@ static void test_request_from_unknown_member_is_rejected(void **state)
     assert_int_equal(w->last_status, ERR_UNKNOWN_MEMBER);
 }
 
-static void test_join_to_full_group_is_rejected(void **state)
+TEST(test_join_to_full_group_is_rejected)
 {
     struct world *w = *state;
     w->settings.members_max = 2;
@@ -122,7 +122,7 @@ static struct client *join_group(struct world *w, unsigned number, const char *g
     return c;
 }
 
-static void test_new_group_beyond_group_limit_is_rejected(void **state)
+TEST(test_new_group_beyond_group_limit_is_rejected)
 {
     struct world *w = *state;
     w->settings.groups_max = 1;
@@ -152,7 +152,7 @@ static int join_status(struct world *w, struct client *c)
 }
 
 /* Three members join concurrently: two join the same group, and one joins another new group. */
-static void test_joins_in_flight_count_toward_table_limit(void **state)
+TEST(test_joins_in_flight_count_toward_table_limit)
 {
     struct world *w = *state;
     limit_table(w, ONE_MEMBER_BYTES);
@@ -170,7 +170,7 @@ static void test_joins_in_flight_count_toward_table_limit(void **state)
     assert_null(world_member(w, &w->clients[2]));
 }
 
-static void test_leave_or_failed_join_frees_table_capacity(void **state)
+TEST(test_leave_or_failed_join_frees_table_capacity)
 {
     struct world *w = *state;
     limit_table(w, ONE_MEMBER_BYTES);
@@ -186,7 +186,7 @@ static void test_leave_or_failed_join_frees_table_capacity(void **state)
     assert_int_equal(join_group(w, 3, GROUP)->status, 0);
 }
 
-static void test_assigned_partitions_count_toward_table_limit(void **state)
+TEST(test_assigned_partitions_count_toward_table_limit)
 {
     struct world *w = *state;
     limit_table(w, 4 * ONE_MEMBER_BYTES);
@@ -197,7 +197,7 @@ static void test_assigned_partitions_count_toward_table_limit(void **state)
     assert_int_equal(join_group(w, 1, "another")->status, ERR_GROUP_FULL);
 }
 
-static void test_full_table_accepts_rejoin_that_does_not_grow_it(void **state)
+TEST(test_full_table_accepts_rejoin_that_does_not_grow_it)
 {
     struct world *w = *state;
     struct client *c = world_client(w, 0, GROUP), *successor = world_client(w, 1, GROUP);
@@ -211,23 +211,4 @@ static void test_full_table_accepts_rejoin_that_does_not_grow_it(void **state)
     client_subscribe(successor, "more");
     assert_int_equal(join_status(w, successor), ERR_GROUP_FULL);
     assert_non_null(world_member(w, successor));
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_offset_commit_waits_while_group_change_is_replicated),
-        TEST(test_commit_for_unowned_partition_is_fenced),
-        TEST(test_commit_from_earlier_membership_is_fenced),
-        TEST(test_request_from_unknown_member_is_rejected),
-        TEST(test_join_to_full_group_is_rejected),
-        TEST(test_new_group_beyond_group_limit_is_rejected),
-        TEST(test_joins_in_flight_count_toward_table_limit),
-        TEST(test_leave_or_failed_join_frees_table_capacity),
-        TEST(test_assigned_partitions_count_toward_table_limit),
-        TEST(test_full_table_accepts_rejoin_that_does_not_grow_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

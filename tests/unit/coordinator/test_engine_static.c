@@ -1,10 +1,8 @@
 /* Tests static membership: a process that joins with an existing instance id replaces the previous one. */
 #include "proto/error.h"
 #include "tests/unit/coordinator/helper_members.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct client *join_static(struct world *w, unsigned number, const char *instance_id)
 {
@@ -15,7 +13,9 @@ static struct client *join_static(struct world *w, unsigned number, const char *
     return c;
 }
 
-static void test_static_member_restart_moves_no_partitions(void **state)
+TEST_FIXTURE(members_set_up, members_tear_down);
+
+TEST(test_static_member_restart_moves_no_partitions)
 {
     struct world *w = *state;
     struct client *other = join_static(w, 0, "a"), *before = join_static(w, 1, "b");
@@ -35,7 +35,7 @@ static void test_static_member_restart_moves_no_partitions(void **state)
     partition_set_close(&had);
 }
 
-static void test_replaced_static_member_is_fenced(void **state)
+TEST(test_replaced_static_member_is_fenced)
 {
     struct world *w = *state;
     struct client *before = join_static(w, 0, "a");
@@ -59,7 +59,7 @@ static void come_back(struct world *w, struct client *c)
     world_settle(w, 20);
 }
 
-static void test_expired_static_member_is_not_fenced_and_rejoins(void **state)
+TEST(test_expired_static_member_is_not_fenced_and_rejoins)
 {
     struct world *w = *state;
     struct client *c = join_static(w, 0, "a");
@@ -72,7 +72,7 @@ static void test_expired_static_member_is_not_fenced_and_rejoins(void **state)
     assert_non_null(world_member(w, c));
 }
 
-static void test_returning_static_member_does_not_replace_running_successor(void **state)
+TEST(test_returning_static_member_does_not_replace_running_successor)
 {
     struct world *w = *state;
     struct client *before = join_static(w, 0, "a");
@@ -87,7 +87,7 @@ static void test_returning_static_member_does_not_replace_running_successor(void
     assert_non_null(world_member(w, before));
 }
 
-static void test_second_of_two_concurrent_joins_with_same_instance_id_wins(void **state)
+TEST(test_second_of_two_concurrent_joins_with_same_instance_id_wins)
 {
     struct world *w = *state;
     struct client *first = join_static(w, 0, "a"), *second = join_static(w, 1, "a");
@@ -101,7 +101,7 @@ static void test_second_of_two_concurrent_joins_with_same_instance_id_wins(void 
     assert_null(world_member(w, first));
 }
 
-static void test_leave_by_instance_id_removes_static_member(void **state)
+TEST(test_leave_by_instance_id_removes_static_member)
 {
     struct world *w = *state;
     struct client *c = join_static(w, 0, "a");
@@ -113,19 +113,4 @@ static void test_leave_by_instance_id_removes_static_member(void **state)
     assert_null(world_member(w, c));
     client_read(c, true);
     assert_int_equal(c->lost, 1);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_static_member_restart_moves_no_partitions),
-        TEST(test_replaced_static_member_is_fenced),
-        TEST(test_expired_static_member_is_not_fenced_and_rejoins),
-        TEST(test_returning_static_member_does_not_replace_running_successor),
-        TEST(test_second_of_two_concurrent_joins_with_same_instance_id_wins),
-        TEST(test_leave_by_instance_id_removes_static_member),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

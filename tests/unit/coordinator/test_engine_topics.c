@@ -2,15 +2,15 @@
  * topics. */
 #include "node/coordinator/native/engine_internal.h"
 #include "tests/unit/coordinator/helper_members.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_pattern_subscription_includes_new_topics(void **state)
+TEST_FIXTURE(members_set_up, members_tear_down);
+
+TEST(test_pattern_subscription_includes_new_topics)
 {
     struct world *w = *state;
     world_add_topic(w, "__consumer_offsets", 4);
@@ -29,10 +29,8 @@ static void test_pattern_subscription_includes_new_topics(void **state)
     assert_true(w->clients[0].reading.count >= 7 && w->clients[1].reading.count >= 7);
 }
 
-static void test_pattern_must_match_entire_topic_name(void **state)
+TEST(test_pattern_must_match_entire_topic_name)
 {
-    (void)state;
-
     assert_true(topic_pattern_matches("order.*", "order.new"));
     assert_false(topic_pattern_matches("order.*", "orders"));
     assert_true(topic_pattern_matches("*", "x"));
@@ -53,7 +51,7 @@ static Flotilla__MemberValue *member_value(const char *pattern)
 }
 
 /* A thousand members share one expensive pattern, which must be matched only once. */
-static void test_pattern_shared_by_many_members_is_matched_once(void **state)
+TEST(test_pattern_shared_by_many_members_is_matched_once)
 {
     enum { MANY = 1000, NAME_SIZE = 249 };
     static char names[MANY][NAME_SIZE + 1];
@@ -93,7 +91,7 @@ static void test_pattern_shared_by_many_members_is_matched_once(void **state)
 }
 
 /* Matching patterns is slow, so it must be split across loop iterations and must not delay other groups. */
-static void test_matching_many_patterns_does_not_delay_other_groups(void **state)
+TEST(test_matching_many_patterns_does_not_delay_other_groups)
 {
     enum { TOPICS = 1000, MEMBERS = 4 };
     static char names[TOPICS][8];
@@ -132,7 +130,7 @@ static void test_matching_many_patterns_does_not_delay_other_groups(void **state
         assert_int_equal(world_member(w, &w->clients[i])->share.target.count, TOPICS / 10);
 }
 
-static void test_added_partitions_are_assigned_without_revocation(void **state)
+TEST(test_added_partitions_are_assigned_without_revocation)
 {
     struct world *w = *state;
     join_many(w, 3);
@@ -147,7 +145,7 @@ static void test_added_partitions_are_assigned_without_revocation(void **state)
 }
 
 /* The topic grows before each report, so its assigned partitions show whether the group was recomputed. */
-static void test_change_recomputes_only_affected_groups(void **state)
+TEST(test_change_recomputes_only_affected_groups)
 {
     static const struct {
         uint64_t changed, rights_changed;
@@ -167,7 +165,7 @@ static void test_change_recomputes_only_affected_groups(void **state)
     }
 }
 
-static void test_each_topic_is_spread_over_its_subscribers(void **state)
+TEST(test_each_topic_is_spread_over_its_subscribers)
 {
     struct world *w = *state;
     world_add_topic(w, "audit", 6);
@@ -188,7 +186,7 @@ static void test_each_topic_is_spread_over_its_subscribers(void **state)
     world_check_stable(w, GROUP);
 }
 
-static void test_partitions_of_deleted_topic_are_revoked(void **state)
+TEST(test_partitions_of_deleted_topic_are_revoked)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -199,7 +197,7 @@ static void test_partitions_of_deleted_topic_are_revoked(void **state)
     assert_true(consumer_group_is_stable(group_table_find(&w->table, GROUP)));
 }
 
-static void test_group_uses_assignor_of_oldest_member(void **state)
+TEST(test_group_uses_assignor_of_oldest_member)
 {
     struct world *w = *state;
     for (unsigned i = 0; i < 3; i++) {
@@ -214,22 +212,4 @@ static void test_group_uses_assignor_of_oldest_member(void **state)
         assert_int_equal(w->clients[i].reading.items[0].partition, 4 * i);
         assert_int_equal(w->clients[i].reading.items[3].partition, 4 * i + 3);
     }
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, members_set_up, members_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_pattern_subscription_includes_new_topics),
-        TEST(test_pattern_must_match_entire_topic_name),
-        TEST(test_pattern_shared_by_many_members_is_matched_once),
-        TEST(test_matching_many_patterns_does_not_delay_other_groups),
-        TEST(test_added_partitions_are_assigned_without_revocation),
-        TEST(test_change_recomputes_only_affected_groups),
-        TEST(test_each_topic_is_spread_over_its_subscribers),
-        TEST(test_partitions_of_deleted_topic_are_revoked),
-        TEST(test_group_uses_assignor_of_oldest_member),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,13 +5,11 @@
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GARBLED = 20000 };
 
@@ -96,9 +94,8 @@ static void apply_all(struct group_table *t, const struct group_records *r)
         assert_int_equal(apply_one(t, r, i), 0);
 }
 
-static void test_applied_records_populate_table(void **state)
+TEST(test_applied_records_populate_table)
 {
-    (void)state;
     struct group_table t = {0};
     struct group_records r;
     fill(&r);
@@ -118,9 +115,8 @@ static void test_applied_records_populate_table(void **state)
     group_records_close(&r);
 }
 
-static void test_tombstone_removes_member_or_group(void **state)
+TEST(test_tombstone_removes_member_or_group)
 {
-    (void)state;
     struct group_table t = {0};
     struct group_records r, gone;
     fill(&r);
@@ -141,9 +137,8 @@ static void test_tombstone_removes_member_or_group(void **state)
     group_table_clear(&t);
 }
 
-static void test_invalid_record_leaves_table_unchanged(void **state)
+TEST(test_invalid_record_leaves_table_unchanged)
 {
-    (void)state;
     struct group_table t = {0};
     struct group_records r;
     char long_id[GROUP_CLASSIC_ID_MAX + 2];
@@ -179,9 +174,8 @@ static void garble(struct prng *random, unsigned char *bytes, size_t size)
         bytes[prng_below(random, size)] = (unsigned char)prng_below(random, 256);
 }
 
-static void test_corrupt_records_leave_table_usable(void **state)
+TEST(test_corrupt_records_leave_table_usable)
 {
-    (void)state;
     struct prng random;
     struct group_table t = {0};
     struct group_records r;
@@ -228,9 +222,8 @@ static int unpack_snapshot(struct group_table *t, const unsigned char *bytes, si
     return status;
 }
 
-static void test_corrupt_snapshot_leaves_table_usable_or_empty(void **state)
+TEST(test_corrupt_snapshot_leaves_table_usable_or_empty)
 {
-    (void)state;
     struct prng random;
     struct group_table t = {0}, copy = {0};
     struct group_records r;
@@ -258,9 +251,8 @@ static void test_corrupt_snapshot_leaves_table_usable_or_empty(void **state)
     group_records_close(&r);
 }
 
-static void test_partition_set_operations_return_expected_items(void **state)
+TEST(test_partition_set_operations_return_expected_items)
 {
-    (void)state;
     struct partition_set a = {0}, b = {0}, out = {0};
     uint8_t first[TOPIC_ID_SIZE] = {1}, second[TOPIC_ID_SIZE] = {2};
     partition_set_append(&a, second, 1);
@@ -287,17 +279,4 @@ static void test_partition_set_operations_return_expected_items(void **state)
     assert_int_equal(out.count, 0);
     partition_set_close(&a);
     partition_set_close(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_applied_records_populate_table),
-        cmocka_unit_test(test_tombstone_removes_member_or_group),
-        cmocka_unit_test(test_invalid_record_leaves_table_unchanged),
-        cmocka_unit_test(test_corrupt_records_leave_table_usable),
-        cmocka_unit_test(test_corrupt_snapshot_leaves_table_usable_or_empty),
-        cmocka_unit_test(test_partition_set_operations_return_expected_items),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

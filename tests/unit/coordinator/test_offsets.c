@@ -8,13 +8,11 @@
 #include "proto/marker.h"
 #include "tests/unit/seed.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { HELD_MAX = 200 };
 
@@ -153,6 +151,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 struct commit {
     struct offsets_commit_req req;
     unsigned completions;
@@ -218,7 +218,7 @@ static struct found fetch_offsets(struct partition *p, const char *group, const 
 
 /* ---- tests ---- */
 
-static void test_committed_offset_can_be_read_back(void **state)
+TEST(test_committed_offset_can_be_read_back)
 {
     struct partition *p = *state;
     assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
@@ -240,7 +240,7 @@ static void test_committed_offset_can_be_read_back(void **state)
     assert_string_equal(found.metadata, "");
 }
 
-static void test_commit_of_several_topics_uses_one_batch(void **state)
+TEST(test_commit_of_several_topics_uses_one_batch)
 {
     struct partition *p = *state;
     struct offset_commit commits[] = {one(1, 0, 10, ""), one(1, 1, 11, ""), one(2, 0, 20, "")};
@@ -252,7 +252,7 @@ static void test_commit_of_several_topics_uses_one_batch(void **state)
     assert_int_equal(fetch_offsets(p, "email", commits[2].topic_id).last.offset, 20);
 }
 
-static void test_commit_with_all_zero_fields_is_stored(void **state)
+TEST(test_commit_with_all_zero_fields_is_stored)
 {
     struct partition *p = *state;
     struct offset_commit c = {.offset = 0};
@@ -260,7 +260,7 @@ static void test_commit_with_all_zero_fields_is_stored(void **state)
     assert_int_equal(fetch_offsets(p, "g", NULL).count, 1);
 }
 
-static void test_commit_beyond_limits_is_rejected(void **state)
+TEST(test_commit_beyond_limits_is_rejected)
 {
     struct partition *p = *state;
     char long_group[OFFSETS_GROUP_MAX + 2];
@@ -292,7 +292,7 @@ static void test_commit_beyond_limits_is_rejected(void **state)
     free(long_metadata);
 }
 
-static void test_failed_commit_leaves_table_unchanged(void **state)
+TEST(test_failed_commit_leaves_table_unchanged)
 {
     struct partition *p = *state;
     p->reject_status = ERR_NOT_LEADER;
@@ -333,7 +333,7 @@ static size_t pack_key(const char *group, uint8_t topic, unsigned char *out)
     return flotilla__group_key__pack(&key, out);
 }
 
-static void test_tombstone_removes_offset(void **state)
+TEST(test_tombstone_removes_offset)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
@@ -346,7 +346,7 @@ static void test_tombstone_removes_offset(void **state)
     assert_int_equal(fetch_offsets(p, "g", NULL).count, 0);
 }
 
-static void test_malformed_record_is_skipped(void **state)
+TEST(test_malformed_record_is_skipped)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
@@ -376,7 +376,7 @@ static void assert_snapshot_within_limit(struct partition *p)
     bytes_close(&snapshot);
 }
 
-static void test_full_table_rejects_new_offsets(void **state)
+TEST(test_full_table_rejects_new_offsets)
 {
     struct partition *p = *state;
     struct commit c = {0};
@@ -397,7 +397,7 @@ static void test_full_table_rejects_new_offsets(void **state)
     assert_snapshot_within_limit(p);
 }
 
-static void test_commits_in_flight_count_toward_table_limit(void **state)
+TEST(test_commits_in_flight_count_toward_table_limit)
 {
     enum { COMMITS = 100 };
     struct partition *p = *state;
@@ -434,7 +434,7 @@ static void copy_through_snapshot(struct partition *p)
     bytes_close(&snapshot);
 }
 
-static void test_snapshot_keeps_negative_offset_and_binary_metadata(void **state)
+TEST(test_snapshot_keeps_negative_offset_and_binary_metadata)
 {
     struct partition *p = *state;
     struct offset_commit c = one(1, 0, -2, NULL);
@@ -460,20 +460,19 @@ static bool repeated_character_fits(const char *character, size_t count)
     return fits;
 }
 
-static void test_metadata_limit_counts_utf16_code_units(void **state)
+TEST(test_metadata_limit_counts_utf16_code_units)
 {
     static const struct {
         const char *character;
         size_t count_max;
     } limits[] = {{"a", 4096}, {"\u00e9", 4096}, {"\u20ac", 4096}, {"\U0001f600", 2048}, {"\x80", 12288}};
-    (void)state;
     for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
         assert_true(repeated_character_fits(limits[i].character, limits[i].count_max));
         assert_false(repeated_character_fits(limits[i].character, limits[i].count_max + 1));
     }
 }
 
-static void test_snapshot_round_trip_preserves_offsets(void **state)
+TEST(test_snapshot_round_trip_preserves_offsets)
 {
     struct partition *p = *state;
     copy_through_snapshot(p); /* Start with an empty table. */
@@ -490,7 +489,7 @@ static void test_snapshot_round_trip_preserves_offsets(void **state)
     assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
 }
 
-static void test_truncated_snapshot_leaves_table_empty(void **state)
+TEST(test_truncated_snapshot_leaves_table_empty)
 {
     struct partition *p = *state;
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, "")), 0);
@@ -529,7 +528,7 @@ static int64_t offset_of(struct partition *p, const char *group, uint8_t topic, 
     return wanted.offset;
 }
 
-static void test_random_commits_match_model(void **state)
+TEST(test_random_commits_match_model)
 {
     struct partition *p = *state;
     struct prng random;
@@ -578,7 +577,7 @@ static void wait_for_clock_tick(struct partition *p)
 }
 
 /* While the commit is in flight, the table still shows the group as unused. */
-static void test_group_with_commit_in_flight_is_not_expired(void **state)
+TEST(test_group_with_commit_in_flight_is_not_expired)
 {
     struct partition *p = *state;
     struct metrics metrics;
@@ -668,7 +667,7 @@ static void check_transaction_model(struct partition *p, const struct transactio
     }
 }
 
-static void test_random_transactions_leave_latest_committed_offset(void **state)
+TEST(test_random_transactions_leave_latest_committed_offset)
 {
     struct partition *p = *state;
     struct transaction_model m = {0};
@@ -699,7 +698,7 @@ static void test_random_transactions_leave_latest_committed_offset(void **state)
     }
 }
 
-static void test_pending_offsets_beyond_limit_are_rejected_until_marker(void **state)
+TEST(test_pending_offsets_beyond_limit_are_rejected_until_marker)
 {
     struct partition *p = *state;
     static char metadata[OFFSETS_METADATA_MAX + 1];
@@ -715,7 +714,7 @@ static void test_pending_offsets_beyond_limit_are_rejected_until_marker(void **s
     assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
 }
 
-static void test_pending_offsets_count_toward_table_limit(void **state)
+TEST(test_pending_offsets_count_toward_table_limit)
 {
     struct partition *p = *state;
     static char metadata[OFFSETS_METADATA_MAX + 1];
@@ -733,16 +732,13 @@ static void test_pending_offsets_count_toward_table_limit(void **state)
     bytes_close(&snapshot);
 }
 
-static void test_group_maps_to_partition_by_crc32c(void **state)
+TEST(test_group_maps_to_partition_by_crc32c)
 {
-    (void)state;
     assert_int_equal(offsets_partition_for("123456789", 1000), 0xe3069283 % 1000); /* The check value. */
     assert_int_equal(offsets_partition_for("email", 1), 0);
 }
 
-#define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
-
-static void test_record_or_snapshot_of_later_version_is_rejected(void **state)
+TEST(test_record_or_snapshot_of_later_version_is_rejected)
 {
     static const unsigned char field[] = {0xf8, 0x7f, 1};
     const ProtobufCEnumDescriptor *kinds = &flotilla__group_record__descriptor;
@@ -755,31 +751,4 @@ static void test_record_or_snapshot_of_later_version_is_rejected(void **state)
     }
     assert_int_equal(apply_record(p, field, sizeof field, "", 0), ERR_UNSUPPORTED_VERSION);
     assert_int_equal(offsets_state_machine.restore(p->state, field, sizeof field), ERR_UNSUPPORTED_VERSION);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_committed_offset_can_be_read_back),
-        TEST(test_commit_of_several_topics_uses_one_batch),
-        TEST(test_commit_with_all_zero_fields_is_stored),
-        TEST(test_commit_beyond_limits_is_rejected),
-        TEST(test_failed_commit_leaves_table_unchanged),
-        TEST(test_full_table_rejects_new_offsets),
-        TEST(test_commits_in_flight_count_toward_table_limit),
-        TEST(test_tombstone_removes_offset),
-        TEST(test_malformed_record_is_skipped),
-        TEST(test_snapshot_round_trip_preserves_offsets),
-        TEST(test_snapshot_keeps_negative_offset_and_binary_metadata),
-        TEST(test_metadata_limit_counts_utf16_code_units),
-        TEST(test_truncated_snapshot_leaves_table_empty),
-        TEST(test_random_commits_match_model),
-        TEST(test_group_with_commit_in_flight_is_not_expired),
-        TEST(test_pending_offsets_count_toward_table_limit),
-        TEST(test_random_transactions_leave_latest_committed_offset),
-        TEST(test_pending_offsets_beyond_limit_are_rejected_until_marker),
-        TEST(test_group_maps_to_partition_by_crc32c),
-        TEST(test_record_or_snapshot_of_later_version_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests that the hand-written snapshot encoder produces the same bytes as protobuf-c. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "node/base/prng.h"
 #include "node/coordinator/offsets.h"
@@ -51,11 +48,10 @@ static void check_against_protobuf(const struct offsets_table *t, size_t entries
     bytes_close(&by_hand);
 }
 
-static void test_snapshot_with_extreme_values_matches_protobuf(void **state)
+TEST(test_snapshot_with_extreme_values_matches_protobuf)
 {
     struct offsets_table *t = offsets_table_create();
     char longest[OFFSETS_METADATA_MAX + 1], name[OFFSETS_GROUP_MAX + 1];
-    (void)state;
     check_against_protobuf(t, 0);
     memset(longest, 'm', sizeof(longest) - 1);
     longest[sizeof(longest) - 1] = '\0';
@@ -78,11 +74,10 @@ static uint64_t random_number(struct prng *p, unsigned bits)
     return prng_next(p) >> (64 - 1 - prng_below(p, bits));
 }
 
-static void test_snapshot_with_random_entries_matches_protobuf(void **state)
+TEST(test_snapshot_with_random_entries_matches_protobuf)
 {
     struct offsets_table *t = offsets_table_create();
     struct prng p;
-    (void)state;
     prng_init(&p, unit_seed());
     for (uint32_t i = 0; i < ENTRIES; i++) {
         char group[16], metadata[300];
@@ -97,7 +92,7 @@ static void test_snapshot_with_random_entries_matches_protobuf(void **state)
     offsets_table_destroy(t);
 }
 
-static void test_snapshot_keeps_retention_and_first_creator_of_group(void **state)
+TEST(test_snapshot_keeps_retention_and_first_creator_of_group)
 {
     struct offsets_table *t = offsets_table_create();
     uint8_t topic_id[TOPIC_ID_SIZE] = {0};
@@ -105,7 +100,6 @@ static void test_snapshot_keeps_retention_and_first_creator_of_group(void **stat
     Flotilla__OffsetValue value = FLOTILLA__OFFSET_VALUE__INIT;
     const char *const users[] = {"", "alice", "bob"};
     struct bytes packed = {0};
-    (void)state;
     key.topic_id = (ProtobufCBinaryData){sizeof(topic_id), topic_id};
     value.retention_ms = 1234;
     for (key.partition = 0; key.partition < 3; key.partition++) {
@@ -124,14 +118,4 @@ static void test_snapshot_keeps_retention_and_first_creator_of_group(void **stat
     flotilla__offset_table__free_unpacked(table, NULL);
     bytes_close(&packed);
     offsets_table_destroy(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_snapshot_with_extreme_values_matches_protobuf),
-        cmocka_unit_test(test_snapshot_with_random_entries_matches_protobuf),
-        cmocka_unit_test(test_snapshot_keeps_retention_and_first_creator_of_group),
-    };
-    return cmocka_run_group_tests_name("coordinator/offsets_table", tests, NULL, NULL);
 }

@@ -25,7 +25,9 @@ static int remove_directory(void **state)
     return status;
 }
 
-static void test_restart_preserves_records_producers_and_offsets(void **state)
+TEST_FIXTURE(make_directory, remove_directory);
+
+TEST(test_restart_preserves_records_producers_and_offsets)
 {
     struct node n;
     node_open(&n, *state);
@@ -55,7 +57,7 @@ static void test_restart_preserves_records_producers_and_offsets(void **state)
     }
 }
 
-static void test_restart_from_snapshot_preserves_state(void **state)
+TEST(test_restart_from_snapshot_preserves_state)
 {
     struct node n;
     node_open(&n, *state);
@@ -77,7 +79,7 @@ static void test_restart_from_snapshot_preserves_state(void **state)
     node_close(&n, false);
 }
 
-static void test_retention_by_size_advances_log_start_offset(void **state)
+TEST(test_retention_by_size_advances_log_start_offset)
 {
     struct node n;
     node_open(&n, *state);
@@ -101,7 +103,7 @@ static void test_retention_by_size_advances_log_start_offset(void **state)
 }
 
 /* The history of commits is much larger than the current offsets, and must be trimmed from the log. */
-static void test_offsets_log_is_trimmed_after_many_commits(void **state)
+TEST(test_offsets_log_is_trimmed_after_many_commits)
 {
     enum { PARTITIONS = 1000, COMMITS = 100, COMMIT_BYTES_MIN = 50000, LOG_BYTES_MAX = 2500000 };
     struct node n;
@@ -122,7 +124,7 @@ static void test_offsets_log_is_trimmed_after_many_commits(void **state)
     node_close(&n, false);
 }
 
-static void test_erased_replica_leaves_no_files(void **state)
+TEST(test_erased_replica_leaves_no_files)
 {
     struct node n;
     node_open(&n, *state);
@@ -177,7 +179,7 @@ static int32_t run_and_kill(const char *directory, int32_t from, int32_t until)
     return acknowledged;
 }
 
-static void test_acknowledged_records_survive_sigkill_without_duplicates(void **state)
+TEST(test_acknowledged_records_survive_sigkill_without_duplicates)
 {
     int32_t next = 0;
     for (int round = 1; round <= 3; round++) {
@@ -195,19 +197,4 @@ static void test_acknowledged_records_survive_sigkill_without_duplicates(void **
         next++;
         node_close(&n, false);
     }
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, make_directory, remove_directory)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_restart_preserves_records_producers_and_offsets),
-        TEST(test_restart_from_snapshot_preserves_state),
-        TEST(test_retention_by_size_advances_log_start_offset),
-        TEST(test_offsets_log_is_trimmed_after_many_commits),
-        TEST(test_erased_replica_leaves_no_files),
-        TEST(test_acknowledged_records_survive_sigkill_without_duplicates),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

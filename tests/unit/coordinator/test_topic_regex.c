@@ -1,12 +1,10 @@
 /* Tests the syntax and the limits of regular expressions. */
 #include "node/coordinator/native/topic_regex.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static enum regex_result result_of(const char *text, const char *name)
 {
@@ -34,7 +32,7 @@ static void assert_invalid(const char *text)
     assert_true(invalid.message[0] != '\0');
 }
 
-static void test_regex_must_match_whole_name(void **state)
+TEST(test_regex_must_match_whole_name)
 {
     static const char *const matching[] = {"orders.*",
                                            "(^orders.*)|(^x)",
@@ -46,27 +44,24 @@ static void test_regex_must_match_whole_name(void **state)
                                            "(?P<a>\\pL+)-(?:eu)$",
                                            "\\p{L}+-[[:alpha:]]{2}"};
     static const char *const differing[] = {"orders", "eu", "^orders", "o|orders-eux", ""};
-    (void)state;
     for (size_t i = 0; i < sizeof(matching) / sizeof(matching[0]); i++)
         assert_true(match(matching[i], "orders-eu"));
     for (size_t i = 0; i < sizeof(differing) / sizeof(differing[0]); i++)
         assert_false(match(differing[i], "orders-eu"));
 }
 
-static void test_regex_outside_re2_syntax_is_rejected(void **state)
+TEST(test_regex_outside_re2_syntax_is_rejected)
 {
     static const char *const texts[] = {"[",       "(",       "*",      "a\\",    "(a)\\1", "(?=a)a",
                                         "(?!a)b",  "(?<=a)b", "(?>a)",  "a(?R)?", "a(?-1)", "a*+",
                                         "(*UTF)a", "(?x) a",  "(?P=a)", "(?(1)a)"};
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
         assert_invalid(texts[i]);
 }
 
-static void test_regex_over_size_limits_is_rejected(void **state)
+TEST(test_regex_over_size_limits_is_rejected)
 {
     char text[TOPIC_REGEX_MAX + 2] = {0};
-    (void)state;
     memset(text, 'a', TOPIC_REGEX_MAX);
     assert_false(match(text, "a"));
     text[TOPIC_REGEX_MAX] = 'a';
@@ -79,10 +74,9 @@ static void test_regex_over_size_limits_is_rejected(void **state)
 }
 
 /* A backtracking matcher needs about 2^248 steps for this. */
-static void test_regex_with_nested_repetition_terminates(void **state)
+TEST(test_regex_with_nested_repetition_terminates)
 {
     char name[250] = {0};
-    (void)state;
     memset(name, 'a', 249);
     assert_false(match("(a*)*b", name));
     assert_true(match("(a|aa)*", name));
@@ -91,10 +85,9 @@ static void test_regex_with_nested_repetition_terminates(void **state)
     assert_true(match(".*\\w+", name));
 }
 
-static void test_regex_matches_a_name_that_needs_more_states_than_the_limit(void **state)
+TEST(test_regex_matches_a_name_that_needs_more_states_than_the_limit)
 {
     char name[250] = {0};
-    (void)state;
     for (size_t i = 0; i < 249; i++)
         name[i] = i % 2 == 0 ? 'a' : '.';
     assert_true(match(".+\\..+\\..+\\..+\\..+\\..+\\..+", name));
@@ -102,22 +95,8 @@ static void test_regex_matches_a_name_that_needs_more_states_than_the_limit(void
 }
 
 /* PCRE2 reads these as possessive groups, for which its matcher calls itself at each character. */
-static void test_regex_with_disguised_extension_is_rejected(void **state)
+TEST(test_regex_with_disguised_extension_is_rejected)
 {
-    (void)state;
     assert_invalid("(?:a|b)*\\E+");
     assert_invalid("\\c[?(?:a|b)*+");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_regex_must_match_whole_name),
-        cmocka_unit_test(test_regex_outside_re2_syntax_is_rejected),
-        cmocka_unit_test(test_regex_over_size_limits_is_rejected),
-        cmocka_unit_test(test_regex_with_nested_repetition_terminates),
-        cmocka_unit_test(test_regex_matches_a_name_that_needs_more_states_than_the_limit),
-        cmocka_unit_test(test_regex_with_disguised_extension_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,11 @@
 /* Tests that each breach of the contract in async.h fails an assertion. */
 #include "node/env/async.h"
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void deliver(struct async *a)
 {
@@ -53,9 +51,8 @@ static bool aborts(const char *steps)
     return WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT;
 }
 
-static void test_breach_of_the_contract_aborts(void **state)
+TEST(test_breach_of_the_contract_aborts)
 {
-    (void)state;
     assert_false(aborts("cbsdcbsd"));
     assert_true(aborts("bd"));   /* Completed inside the submission. */
     assert_true(aborts("bsc"));  /* Completed inside the cancellation. */
@@ -71,12 +68,11 @@ static void keep_error(struct async *a)
     assert_int_equal(error_copy(&delivered, a->error), a->status);
 }
 
-static void test_callback_gets_the_error_of_its_own_submission(void **state)
+TEST(test_callback_gets_the_error_of_its_own_submission)
 {
     static const struct async_type type = {.deliver = keep_error};
     static const struct error cause = {ERR_IO, .may_quote_secret = true, .message = "cause"};
     struct async a = {0};
-    (void)state;
 
     async_begin(&a, &type, NULL);
     async_submitted(&a);
@@ -96,11 +92,4 @@ static void test_callback_gets_the_error_of_its_own_submission(void **state)
     async_complete(&a, ERR_CANCELED);
     assert_false(delivered.may_quote_secret);
     assert_string_equal(error_describe(&delivered), error_text(ERR_CANCELED));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_breach_of_the_contract_aborts),
-                                       cmocka_unit_test(test_callback_gets_the_error_of_its_own_submission)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,20 +21,21 @@ static void on_accept(void *data, struct env_stream *stream)
     env_stream_close(stream, NULL, NULL);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     env = env_uv_create(1);
     return env_listen(env, "127.0.0.1", 0, &listener, on_accept, NULL);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     env_listener_close(listener);
     env_destroy(env);
     return 0;
 }
+
+GROUP_FIXTURE(fake_resolver_set_up, fake_resolver_tear_down);
+TEST_FIXTURE(set_up, tear_down);
 
 static void on_connect(void *data, struct env_stream *stream, int status)
 {
@@ -64,10 +65,9 @@ static int connect_to(const char *host, uint16_t port)
     return finish(&a);
 }
 
-static void test_connect_succeeds_when_name_lookup_outlasts_timeout(void **state)
+TEST(test_connect_succeeds_when_name_lookup_outlasts_timeout)
 {
     struct attempt a;
-    (void)state;
     start(&a, "slow", env_listener_port(listener));
     assert_int_equal(connect_to("fast", fake_resolver.black_hole_port), ERR_TIMED_OUT);
     assert_false(a.ended);
@@ -75,27 +75,24 @@ static void test_connect_succeeds_when_name_lookup_outlasts_timeout(void **state
     assert_int_equal(finish(&a), 0);
 }
 
-static void test_connect_tries_second_address_when_first_does_not_respond(void **state)
+TEST(test_connect_tries_second_address_when_first_does_not_respond)
 {
-    (void)state;
     assert_int_equal(connect_to("two", env_listener_port(listener)), 0);
 }
 
 /* One address does not respond and the other refuses the connection. The result must be a timeout, because
  * callers treat ECONNREFUSED as proof that the process is dead. */
-static void test_connect_reports_timeout_if_one_address_hangs_and_other_refuses(void **state)
+TEST(test_connect_reports_timeout_if_one_address_hangs_and_other_refuses)
 {
-    (void)state;
     assert_int_equal(connect_to("two", 1), ERR_TIMED_OUT);
 }
 
-static void test_connect_fails_with_not_found_for_unknown_host_name(void **state)
+TEST(test_connect_fails_with_not_found_for_unknown_host_name)
 {
-    (void)state;
     assert_int_equal(connect_to("unknown", 1), ERR_NOT_FOUND);
 }
 
-static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **state)
+TEST_WITH(test_slow_lookups_delay_neither_other_names_nor_shutdown, set_up, NULL)
 {
     enum { SLOW = 8 };
     struct attempt slow[SLOW];
@@ -108,17 +105,4 @@ static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **stat
     for (unsigned i = 0; i < SLOW; i++)
         assert_int_equal(slow[i].status, ERR_CANCELED);
     fake_resolver_release(SLOW);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_connect_succeeds_when_name_lookup_outlasts_timeout),
-        TEST(test_connect_tries_second_address_when_first_does_not_respond),
-        TEST(test_connect_reports_timeout_if_one_address_hangs_and_other_refuses),
-        TEST(test_connect_fails_with_not_found_for_unknown_host_name),
-        cmocka_unit_test_setup(test_slow_lookups_delay_neither_other_names_nor_shutdown, set_up),
-    };
-    return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);
 }

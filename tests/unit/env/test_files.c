@@ -37,6 +37,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static struct env_file *open_file(struct fixture *f, int flags)
 {
     struct env_file *file = NULL;
@@ -44,7 +46,7 @@ static struct env_file *open_file(struct fixture *f, int flags)
     return file;
 }
 
-static void test_file_open_honors_create_exclusive_and_truncate(void **state)
+TEST(test_file_open_honors_create_exclusive_and_truncate)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -67,7 +69,7 @@ static void test_file_open_honors_create_exclusive_and_truncate(void **state)
 }
 
 /* The attempt to open a pipe must fail without blocking. */
-static void test_opening_directory_or_pipe_as_file_fails(void **state)
+TEST(test_opening_directory_or_pipe_as_file_fails)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -81,7 +83,7 @@ static void test_opening_directory_or_pipe_as_file_fails(void **state)
     }
 }
 
-static void test_data_written_from_many_buffers_is_read_back_intact(void **state)
+TEST(test_data_written_from_many_buffers_is_read_back_intact)
 {
     struct fixture *f = *state;
     enum { CHUNKS = 3000, TOTAL_MAX = CHUNKS * 400 };
@@ -111,7 +113,7 @@ static void test_data_written_from_many_buffers_is_read_back_intact(void **state
     env_file_close(f->env, file);
 }
 
-static void test_only_written_pages_are_reported_as_cached(void **state)
+TEST(test_only_written_pages_are_reported_as_cached)
 {
     enum { SIZE = 3 << 20 };
     struct fixture *f = *state;
@@ -125,7 +127,7 @@ static void test_only_written_pages_are_reported_as_cached(void **state)
     env_file_close(f->env, file);
 }
 
-static void test_file_allocate_extends_file_with_zeros(void **state)
+TEST(test_file_allocate_extends_file_with_zeros)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -144,7 +146,7 @@ static void test_file_allocate_extends_file_with_zeros(void **state)
     env_file_close(f->env, file);
 }
 
-static void test_failed_allocation_leaves_file_unchanged(void **state)
+TEST(test_failed_allocation_leaves_file_unchanged)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -157,7 +159,7 @@ static void test_failed_allocation_leaves_file_unchanged(void **state)
     env_file_close(f->env, file);
 }
 
-static void test_file_lock_is_exclusive_until_close(void **state)
+TEST(test_file_lock_is_exclusive_until_close)
 {
     struct fixture *f = *state;
     struct env_file *first = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -180,7 +182,7 @@ static void create_in(struct fixture *f, const char *name)
     env_file_close(f->env, open_file(f, ENV_WRITE | ENV_CREATE));
 }
 
-static void test_dir_list_returns_entries_in_name_order(void **state)
+TEST(test_dir_list_returns_entries_in_name_order)
 {
     struct fixture *f = *state;
     char names[128] = "";
@@ -201,7 +203,7 @@ static void test_dir_list_returns_entries_in_name_order(void **state)
     assert_int_equal(env_dir_sync(f->env, sub), ERR_NOT_FOUND);
 }
 
-static void test_rename_and_remove_of_missing_file_return_not_found(void **state)
+TEST(test_rename_and_remove_of_missing_file_return_not_found)
 {
     struct fixture *f = *state;
     char other[128];
@@ -218,7 +220,7 @@ static void test_rename_and_remove_of_missing_file_return_not_found(void **state
 }
 
 /* The tolerance is for other processes that write meanwhile. */
-static void test_disk_usage_does_not_count_reserved_blocks_as_used(void **state)
+TEST(test_disk_usage_does_not_count_reserved_blocks_as_used)
 {
     struct fixture *f = *state;
     struct env_disk_usage usage;
@@ -263,7 +265,7 @@ static off_t size_of(int fd)
     return status.st_size;
 }
 
-static void test_removed_large_file_is_truncated_after_last_reader_closes(void **state)
+TEST(test_removed_large_file_is_truncated_after_last_reader_closes)
 {
     struct fixture *f = *state;
     uint64_t size;
@@ -282,7 +284,7 @@ static void test_removed_large_file_is_truncated_after_last_reader_closes(void *
     close(removed);
 }
 
-static void test_removing_hard_linked_file_keeps_its_data(void **state)
+TEST(test_removing_hard_linked_file_keeps_its_data)
 {
     struct fixture *f = *state;
     char backup[128];
@@ -294,25 +296,4 @@ static void test_removing_hard_linked_file_keeps_its_data(void **state)
     assert_int_equal(duplicate_of_removed(f->path), -1); /* env_remove has not kept the file open. */
     assert_int_equal(stat(backup, &status), 0);
     assert_int_equal(status.st_size, LARGE_BYTES);
-}
-
-#define WITH_FILES(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_FILES(test_file_open_honors_create_exclusive_and_truncate),
-        WITH_FILES(test_opening_directory_or_pipe_as_file_fails),
-        WITH_FILES(test_data_written_from_many_buffers_is_read_back_intact),
-        WITH_FILES(test_only_written_pages_are_reported_as_cached),
-        WITH_FILES(test_file_allocate_extends_file_with_zeros),
-        WITH_FILES(test_failed_allocation_leaves_file_unchanged),
-        WITH_FILES(test_file_lock_is_exclusive_until_close),
-        WITH_FILES(test_dir_list_returns_entries_in_name_order),
-        WITH_FILES(test_rename_and_remove_of_missing_file_return_not_found),
-        WITH_FILES(test_disk_usage_does_not_count_reserved_blocks_as_used),
-        WITH_FILES(test_removed_large_file_is_truncated_after_last_reader_closes),
-        WITH_FILES(test_removing_hard_linked_file_keeps_its_data),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

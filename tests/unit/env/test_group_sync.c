@@ -3,12 +3,10 @@
 #include "node/env/group_sync.h"
 #include "node/env/linux/production.h"
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CORES = 8, COMMITS = 40 };
 
@@ -61,20 +59,20 @@ static int fake_sync(struct env_file *file)
 
 static struct env_file file = {.ops = &(const struct env_file_ops){.sync = fake_sync}};
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     f = (struct fixture){.env = env_uv_create(1), .group = group_sync_create(0)};
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     group_sync_destroy(f.group);
     env_destroy(f.env);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void *run_core(void *data)
 {
@@ -112,23 +110,20 @@ static unsigned run_cores(void)
     return failed;
 }
 
-static void test_concurrent_commits_share_syncs(void **state)
+TEST(test_concurrent_commits_share_syncs)
 {
-    (void)state;
     assert_int_equal(run_cores(), 0);
     assert_in_range(f.syncs, COMMITS, CORES * COMMITS * 3 / 4);
 }
 
-static void test_failed_sync_fails_every_write_that_it_may_have_dropped(void **state)
+TEST(test_failed_sync_fails_every_write_that_it_may_have_dropped)
 {
-    (void)state;
     f.failing_period = 4;
     assert_true(run_cores() >= f.syncs / 4);
 }
 
-static void test_write_before_a_failed_sync_of_another_core_fails(void **state)
+TEST(test_write_before_a_failed_sync_of_another_core_fails)
 {
-    (void)state;
     uint64_t ticket = group_sync_begin(f.group);
     f.failing_period = 1;
     assert_int_equal(group_sync_commit(f.group, f.env, 0, &file, group_sync_begin(f.group)), ERR_IO);
@@ -137,9 +132,8 @@ static void test_write_before_a_failed_sync_of_another_core_fails(void **state)
     assert_int_equal(group_sync_commit(f.group, f.env, 1, &file, group_sync_begin(f.group)), 0);
 }
 
-static void test_waiting_core_is_posted_and_cannot_hold_up_the_next_sync(void **state)
+TEST(test_waiting_core_is_posted_and_cannot_hold_up_the_next_sync)
 {
-    (void)state;
     assert_int_equal(group_sync_commit(f.group, f.env, 0, &file, 0), 0);
     assert_false(group_sync_await(f.group, f.env, 1, &f.post, on_posted));
     f.awaits_in_sync = true;
@@ -149,16 +143,4 @@ static void test_waiting_core_is_posted_and_cannot_hold_up_the_next_sync(void **
     assert_int_equal(group_sync_commit(f.group, f.env, 0, &file, 0), 0); /* Core 1 never responds. */
     while (!f.is_posted)
         env_run_once(f.env, true);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_concurrent_commits_share_syncs),
-        TEST(test_failed_sync_fails_every_write_that_it_may_have_dropped),
-        TEST(test_write_before_a_failed_sync_of_another_core_fails),
-        TEST(test_waiting_core_is_posted_and_cannot_hold_up_the_next_sync),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

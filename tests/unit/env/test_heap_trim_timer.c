@@ -23,7 +23,9 @@ static void free_memory(void *blocks[BLOCKS])
         free(blocks[i]);
 }
 
-static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
+TEST_FIXTURE(helper_env_create, helper_env_destroy);
+
+TEST(test_heap_trim_timer_releases_unused_memory_repeatedly)
 {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
     skip(); /* Sanitizers replace malloc. */
@@ -41,13 +43,4 @@ static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
         free(last);
     }
     heap_trim_timer_stop(&timer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_heap_trim_timer_releases_unused_memory_repeatedly,
-                                        helper_env_create, helper_env_destroy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,7 +39,9 @@ static void start_greedy(struct env_timer *timer)
         start(&greedy[i], greedy[0].env, ITEMS);
 }
 
-static void test_pace_serves_a_modest_activity_before_many_greedy_ones(void **state)
+TEST_FIXTURE(helper_env_create, helper_env_destroy);
+
+TEST(test_pace_serves_a_modest_activity_before_many_greedy_ones)
 {
     struct env *env = greedy[0].env = *state;
     struct env_timer timer = {0};
@@ -63,7 +65,7 @@ static void count_iteration(struct env_timer *timer)
         env_timer_start(greedy[0].env, timer, 0, count_iteration);
 }
 
-static void test_pace_keeps_the_iterations_of_an_otherwise_idle_loop_short(void **state)
+TEST(test_pace_keeps_the_iterations_of_an_otherwise_idle_loop_short)
 {
     struct env *env = greedy[0].env = *state;
     struct env_timer starter = {0}, counter = {0};
@@ -88,7 +90,7 @@ static void count_job(struct costly_job *job)
     finished++;
 }
 
-static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void **state)
+TEST(test_costly_jobs_that_take_long_leave_a_place_for_a_short_one)
 {
     struct env *env = *state;
     for (unsigned i = 0; i < 8; i++)
@@ -99,7 +101,7 @@ static void test_costly_jobs_that_take_long_leave_a_place_for_a_short_one(void *
     RUN_UNTIL(env, finished == 7);
 }
 
-static void test_costly_job_starts_beside_long_jobs_of_another_owner(void **state)
+TEST(test_costly_job_starts_beside_long_jobs_of_another_owner)
 {
     struct env *env = *state;
     finished = 0;
@@ -128,7 +130,7 @@ static unsigned items_until_done(struct env *env, uint32_t owner)
     return done_items - before;
 }
 
-static void test_pace_gives_an_owner_with_one_activity_as_much_as_one_with_many(void **state)
+TEST(test_pace_gives_an_owner_with_one_activity_as_much_as_one_with_many)
 {
     assert_in_range(items_until_done(*state, 1), 15 * ITEMS, 25 * ITEMS);
     assert_true(items_until_done(*state, 0) > GREEDY * ITEMS / 2);
@@ -151,7 +153,7 @@ static void start_repeating(struct env_timer *timer)
     repeat_work(&greedy[0].pace);
 }
 
-static void test_pace_completes_a_costly_step_that_follows_a_repeated_one(void **state)
+TEST(test_pace_completes_a_costly_step_that_follows_a_repeated_one)
 {
     struct env *env = *state;
     struct env_timer timer = {0};
@@ -189,32 +191,11 @@ static void defer_work(struct pace *pace)
     env_defer(w->env, &w->task, work_in_task);
 }
 
-static void test_pace_lets_a_deferred_task_use_its_turn_under_a_small_limit(void **state)
+TEST(test_pace_lets_a_deferred_task_use_its_turn_under_a_small_limit)
 {
     struct deferring_worker w = {.env = *state};
     w.env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
     env_defer(w.env, &w.task, work_in_task);
     RUN_UNTIL(w.env, w.is_done);
     assert_int_equal(w.turns, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_pace_serves_a_modest_activity_before_many_greedy_ones,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_pace_keeps_the_iterations_of_an_otherwise_idle_loop_short,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_costly_jobs_that_take_long_leave_a_place_for_a_short_one,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_pace_completes_a_costly_step_that_follows_a_repeated_one,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_costly_job_starts_beside_long_jobs_of_another_owner,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_pace_gives_an_owner_with_one_activity_as_much_as_one_with_many,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_pace_lets_a_deferred_task_use_its_turn_under_a_small_limit,
-                                        helper_env_create, helper_env_destroy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

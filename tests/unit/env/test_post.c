@@ -3,12 +3,9 @@
 #include "node/env/env.h"
 #include "node/env/linux/production.h"
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { THREADS = 3, POSTS = 1000 };
 
@@ -48,9 +45,8 @@ static void keep_running(struct env_timer *timer)
     (void)timer;
 }
 
-static void test_posts_arrive_in_order(void **state)
+TEST(test_posts_arrive_in_order)
 {
-    (void)state;
     static struct poster posters[THREADS];
     struct env *env = env_uv_create(1);
     struct env_timer timer = {0};
@@ -79,9 +75,8 @@ static void take_long(struct env_post *post)
     message->poster->received++;
 }
 
-static void test_slow_post_callbacks_do_not_starve_the_loop(void **state)
+TEST(test_slow_post_callbacks_do_not_starve_the_loop)
 {
-    (void)state;
     enum { SLOW = 10 };
     static struct poster p;
     struct env_timer timer = {0};
@@ -97,11 +92,4 @@ static void test_slow_post_callbacks_do_not_starve_the_loop(void **state)
         env_run_once(p.env, true);
     env_timer_stop(p.env, &timer);
     env_destroy(p.env);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_posts_arrive_in_order),
-                                       cmocka_unit_test(test_slow_post_callbacks_do_not_starve_the_loop)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

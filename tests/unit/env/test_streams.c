@@ -82,6 +82,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void on_connect(void *data, struct env_stream *stream, int status)
 {
     struct end *e = data;
@@ -179,7 +181,7 @@ static unsigned char *random_bytes(size_t size)
     return bytes;
 }
 
-static void test_small_message_is_echoed_over_stream(void **state)
+TEST(test_small_message_is_echoed_over_stream)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -198,7 +200,7 @@ static void test_small_message_is_echoed_over_stream(void **state)
     assert_string_equal(env_stream_peer(f->client.stream), expected);
 }
 
-static void test_empty_stream_write_completes(void **state)
+TEST(test_empty_stream_write_completes)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -209,7 +211,7 @@ static void test_empty_stream_write_completes(void **state)
 }
 
 /* Sends many slices, far more than the socket buffer holds, in both directions concurrently. */
-static void test_large_stream_write_arrives_intact(void **state)
+TEST(test_large_stream_write_arrives_intact)
 {
     enum { CHUNK = 50000, CHUNKS = 200, SIZE = CHUNK * CHUNKS };
     struct fixture *f = *state;
@@ -246,7 +248,7 @@ static void fill_until_stuck(struct fixture *f, const unsigned char *block, size
     } while (env_stream_pending(f->client.stream) == 0);
 }
 
-static void test_pausing_reads_applies_back_pressure_to_sender(void **state)
+TEST(test_pausing_reads_applies_back_pressure_to_sender)
 {
     enum { SIZE = 256 * 1024 };
     struct fixture *f = *state;
@@ -271,7 +273,7 @@ static void test_pausing_reads_applies_back_pressure_to_sender(void **state)
 
 /* ---- closing ---- */
 
-static void test_stream_close_is_reported_to_peer(void **state)
+TEST(test_stream_close_is_reported_to_peer)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -287,7 +289,7 @@ static void test_stream_close_is_reported_to_peer(void **state)
     env_run_once(f->env, false);
 }
 
-static void test_stream_close_cancels_pending_writes(void **state)
+TEST(test_stream_close_cancels_pending_writes)
 {
     enum { SIZE = 256 * 1024 };
     struct fixture *f = *state;
@@ -311,7 +313,7 @@ static void test_stream_close_cancels_pending_writes(void **state)
     free(block);
 }
 
-static void test_write_completes_before_close_that_follows_it(void **state)
+TEST(test_write_completes_before_close_that_follows_it)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -321,7 +323,7 @@ static void test_write_completes_before_close_that_follows_it(void **state)
     assert_int_equal(f->client.written, 1);
 }
 
-static void test_stream_write_to_closed_peer_fails(void **state)
+TEST(test_stream_write_to_closed_peer_fails)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -342,7 +344,7 @@ static void test_stream_write_to_closed_peer_fails(void **state)
 
 /* ---- connecting ---- */
 
-static void test_connect_fails_when_port_has_no_listener(void **state)
+TEST(test_connect_fails_when_port_has_no_listener)
 {
     struct fixture *f = *state;
     uint16_t port = env_listener_port(f->listener);
@@ -356,7 +358,7 @@ static void test_connect_fails_when_port_has_no_listener(void **state)
     assert_int_equal(env_stream_write(f->client.stream, &job.req, &s, 1, on_written), ERR_CLOSED);
 }
 
-static void test_connect_by_name_tries_all_addresses(void **state)
+TEST(test_connect_by_name_tries_all_addresses)
 {
     struct fixture *f = *state;
     /* This may resolve to ::1 first, which has no listener. */
@@ -365,7 +367,7 @@ static void test_connect_by_name_tries_all_addresses(void **state)
     assert_int_equal(f->client.connect_status, 0);
 }
 
-static void test_connect_is_canceled_by_close(void **state)
+TEST(test_connect_is_canceled_by_close)
 {
     struct fixture *f = *state;
     const char *const hosts[] = {"127.0.0.1", "localhost"};
@@ -399,7 +401,7 @@ static int plain_socket(struct sockaddr_in *address)
 }
 
 /* A listener with a full backlog does not respond to connection attempts. */
-static void test_connect_to_full_backlog_times_out(void **state)
+TEST(test_connect_to_full_backlog_times_out)
 {
     enum { FILLERS = 4 };
     struct fixture *f = *state;
@@ -429,7 +431,7 @@ static void test_connect_to_full_backlog_times_out(void **state)
 
 /* ---- listening ---- */
 
-static void test_listen_on_port_in_use_fails(void **state)
+TEST(test_listen_on_port_in_use_fails)
 {
     struct fixture *f = *state;
     struct env_listener *second;
@@ -452,7 +454,7 @@ static rlim_t limit_files(rlim_t limit)
 }
 
 /* The connection waits until descriptors are available again, and the loop does not spin in the meantime. */
-static void test_listener_pauses_accepting_when_out_of_file_descriptors(void **state)
+TEST(test_listener_pauses_accepting_when_out_of_file_descriptors)
 {
     struct fixture *f = *state;
     struct sockaddr_in address;
@@ -488,7 +490,7 @@ static void on_ordered(struct env_write *req, int status)
     (*o->next)++;
 }
 
-static void test_stream_writes_complete_in_submission_order(void **state)
+TEST(test_stream_writes_complete_in_submission_order)
 {
     enum { WRITES = 400 };
     struct fixture *f = *state;
@@ -514,28 +516,4 @@ static void test_stream_writes_complete_in_submission_order(void **state)
     }
     RUN_UNTIL(f->env, next == WRITES && f->server.seen_size == total);
     free(writes);
-}
-
-#define WITH_LISTENER(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_LISTENER(test_small_message_is_echoed_over_stream),
-        WITH_LISTENER(test_empty_stream_write_completes),
-        WITH_LISTENER(test_large_stream_write_arrives_intact),
-        WITH_LISTENER(test_pausing_reads_applies_back_pressure_to_sender),
-        WITH_LISTENER(test_stream_writes_complete_in_submission_order),
-        WITH_LISTENER(test_stream_close_is_reported_to_peer),
-        WITH_LISTENER(test_stream_close_cancels_pending_writes),
-        WITH_LISTENER(test_write_completes_before_close_that_follows_it),
-        WITH_LISTENER(test_stream_write_to_closed_peer_fails),
-        WITH_LISTENER(test_connect_fails_when_port_has_no_listener),
-        WITH_LISTENER(test_connect_by_name_tries_all_addresses),
-        WITH_LISTENER(test_connect_is_canceled_by_close),
-        WITH_LISTENER(test_connect_to_full_backlog_times_out),
-        WITH_LISTENER(test_listen_on_port_in_use_fails),
-        WITH_LISTENER(test_listener_pauses_accepting_when_out_of_file_descriptors),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

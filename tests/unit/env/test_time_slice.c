@@ -1,10 +1,7 @@
 /* Tests the request for short scheduler time slices. */
 #include "node/env/linux/env_posix.h"
 #include <linux/sched.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/syscall.h>
@@ -15,7 +12,7 @@
 #include <linux/sched/types.h>
 #undef sched_param
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static bool kernel_supports_time_slices(void)
 {
@@ -33,9 +30,8 @@ static struct sched_attr attributes_now(void)
     return attributes;
 }
 
-static void test_shortening_time_slice_keeps_policy_and_nice_value(void **state)
+TEST(test_shortening_time_slice_keeps_policy_and_nice_value)
 {
-    (void)state;
     struct sched_attr before = attributes_now();
     if (before.sched_policy != SCHED_NORMAL)
         skip();
@@ -47,9 +43,8 @@ static void test_shortening_time_slice_keeps_policy_and_nice_value(void **state)
         assert_int_equal(after.sched_runtime, 100 * 1000);
 }
 
-static void test_time_slice_is_unchanged_under_batch_scheduling_policy(void **state)
+TEST(test_time_slice_is_unchanged_under_batch_scheduling_policy)
 {
-    (void)state;
     struct sched_attr batch = {.size = sizeof(batch), .sched_policy = SCHED_BATCH};
     batch.sched_nice = attributes_now().sched_nice;
     if (syscall(SYS_sched_setattr, 0, &batch, 0) != 0)
@@ -58,13 +53,4 @@ static void test_time_slice_is_unchanged_under_batch_scheduling_policy(void **st
     posix_shorten_time_slice();
     assert_int_equal(attributes_now().sched_policy, SCHED_BATCH);
     assert_int_equal(attributes_now().sched_runtime, before.sched_runtime);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_shortening_time_slice_keeps_policy_and_nice_value),
-        cmocka_unit_test(test_time_slice_is_unchanged_under_batch_scheduling_policy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,9 @@ static int by_deadline_then_start(const void *a, const void *b)
     return p->id - q->id;
 }
 
-static void test_timers_fire_by_deadline_then_start_order(void **state)
+TEST_FIXTURE(helper_env_create, helper_env_destroy);
+
+TEST(test_timers_fire_by_deadline_then_start_order)
 {
     struct env *env = *state;
     const uint64_t delays_ms[] = {4, 2, 2, 0, 3};
@@ -67,7 +69,7 @@ static void test_timers_fire_by_deadline_then_start_order(void **state)
     }
 }
 
-static void test_stopped_timer_does_not_fire(void **state)
+TEST(test_stopped_timer_does_not_fire)
 {
     struct env *env = *state;
     struct probe stopped = {.env = env};
@@ -80,7 +82,7 @@ static void test_stopped_timer_does_not_fire(void **state)
     assert_int_equal(stopped.fired, 0);
 }
 
-static void test_timer_restart_moves_deadline(void **state)
+TEST(test_timer_restart_moves_deadline)
 {
     struct env *env = *state;
     struct probe moved = {.env = env, .id = 1};
@@ -101,7 +103,7 @@ static void on_restart_immediately(struct env_timer *timer)
     env_timer_start(p->env, &p->timer, 0, on_restart_immediately);
 }
 
-static void test_zero_delay_timer_does_not_starve_other_timers(void **state)
+TEST(test_zero_delay_timer_does_not_starve_other_timers)
 {
     struct env *env = *state;
     struct probe eager = {.env = env};
@@ -112,7 +114,7 @@ static void test_zero_delay_timer_does_not_starve_other_timers(void **state)
     env_timer_stop(env, &eager.timer);
 }
 
-static void test_timer_has_submillisecond_precision(void **state)
+TEST(test_timer_has_submillisecond_precision)
 {
     struct env *env = *state;
     enum { TRIES_MIN = 40, TRIES_MAX = 10000, PRECISE_NS = 600000 };
@@ -136,7 +138,7 @@ static void work_nothing(struct env_work *job)
     (void)job;
 }
 
-static void test_loop_wakes_up_earlier_when_shorter_timer_starts(void **state)
+TEST(test_loop_wakes_up_earlier_when_shorter_timer_starts)
 {
     struct env *env = *state;
     struct probe longer = {.env = env};
@@ -170,9 +172,8 @@ static int compare_probes(const void *a, const void *b)
 }
 
 /* Applies random starts, restarts and stops, and compares the firing order with a sorted list. */
-static void test_timer_heap_matches_sorted_list_after_random_operations(void **state)
+TEST_WITH(test_timer_heap_matches_sorted_list_after_random_operations, NULL, NULL)
 {
-    (void)state;
     enum { TIMERS = 300, STEPS = 3000 };
     static struct probe probes[TIMERS];
     static struct probe *running[TIMERS];
@@ -208,7 +209,7 @@ static void on_task(struct env_task *task)
     note(container_of(task, struct probe, task));
 }
 
-static void test_task_deferred_twice_runs_once(void **state)
+TEST(test_task_deferred_twice_runs_once)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -233,7 +234,7 @@ static void on_defer_again(struct env_task *task)
     env_defer(p->env, &p->task, on_defer_again);
 }
 
-static void test_task_that_defers_itself_does_not_starve_timers(void **state)
+TEST(test_task_that_defers_itself_does_not_starve_timers)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -250,7 +251,7 @@ static void on_defer_next_probe(struct env_task *task)
     env_defer(p->env, &p[1].task, on_task);
 }
 
-static void test_flush_task_runs_after_a_chain_of_tasks(void **state)
+TEST(test_flush_task_runs_after_a_chain_of_tasks)
 {
     struct env *env = *state;
     struct probe flush = {.env = env, .id = 1}, chain[2] = {{.env = env}, {.env = env, .id = 2}};
@@ -261,7 +262,7 @@ static void test_flush_task_runs_after_a_chain_of_tasks(void **state)
     assert_true(order_size == 2 && order[0] == 2 && order[1] == 1);
 }
 
-static void test_task_that_defers_itself_does_not_starve_a_flush_task(void **state)
+TEST(test_task_that_defers_itself_does_not_starve_a_flush_task)
 {
     struct env *env = *state;
     struct probe flush = {.env = env, .id = 1}, endless = {.env = env};
@@ -279,7 +280,7 @@ static void on_defer_from_timer(struct env_timer *timer)
     env_defer(p->env, &p->task, on_task);
 }
 
-static void test_event_loop_returns_when_no_events_are_pending(void **state)
+TEST(test_event_loop_returns_when_no_events_are_pending)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -293,7 +294,7 @@ static void on_stop(struct env_timer *timer)
     env_stop(container_of(timer, struct probe, timer)->env);
 }
 
-static void test_event_loop_returns_when_stopped(void **state)
+TEST(test_event_loop_returns_when_stopped)
 {
     struct env *env = *state;
     struct probe stopper = {.env = env};
@@ -310,7 +311,7 @@ static void on_signal(void *data, int signal)
     *(int *)data = signal;
 }
 
-static void test_signal_callback_runs_on_the_loop(void **state)
+TEST(test_signal_callback_runs_on_the_loop)
 {
     struct env *env = *state;
     int seen = 0;
@@ -319,9 +320,8 @@ static void test_signal_callback_runs_on_the_loop(void **state)
     RUN_UNTIL(env, seen == SIGUSR1);
 }
 
-static void test_seed_determines_env_random_but_not_env_random_bytes(void **state)
+TEST_WITH(test_seed_determines_env_random_but_not_env_random_bytes, NULL, NULL)
 {
-    (void)state;
     struct env *a = env_uv_create(5);
     struct env *b = env_uv_create(5);
     assert_true(env_random(a) == env_random(b));
@@ -332,28 +332,4 @@ static void test_seed_determines_env_random_but_not_env_random_bytes(void **stat
     assert_memory_not_equal(x, y, sizeof(x));
     env_destroy(a);
     env_destroy(b);
-}
-
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, helper_env_create, helper_env_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_ENV(test_timers_fire_by_deadline_then_start_order),
-        WITH_ENV(test_stopped_timer_does_not_fire),
-        WITH_ENV(test_timer_restart_moves_deadline),
-        WITH_ENV(test_zero_delay_timer_does_not_starve_other_timers),
-        WITH_ENV(test_timer_has_submillisecond_precision),
-        WITH_ENV(test_loop_wakes_up_earlier_when_shorter_timer_starts),
-        cmocka_unit_test(test_timer_heap_matches_sorted_list_after_random_operations),
-        WITH_ENV(test_task_deferred_twice_runs_once),
-        WITH_ENV(test_flush_task_runs_after_a_chain_of_tasks),
-        WITH_ENV(test_task_that_defers_itself_does_not_starve_a_flush_task),
-        WITH_ENV(test_task_that_defers_itself_does_not_starve_timers),
-        WITH_ENV(test_event_loop_returns_when_no_events_are_pending),
-        WITH_ENV(test_event_loop_returns_when_stopped),
-        WITH_ENV(test_signal_callback_runs_on_the_loop),
-        cmocka_unit_test(test_seed_determines_env_random_but_not_env_random_bytes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -308,9 +308,11 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* ---- data ---- */
 
-static void test_writes_of_any_shape_arrive_in_order(void **state)
+TEST(test_writes_of_any_shape_arrive_in_order)
 {
     static const size_t sizes[] = {0, 1, 100, 16 * KIB - 1, 16 * KIB, 16 * KIB + 1, 0, 300 * KIB, 0};
     struct fixture *f = *state;
@@ -333,7 +335,7 @@ static void test_writes_of_any_shape_arrive_in_order(void **state)
     assert_false(tls_stream_is_encrypted(f->client.socket));
 }
 
-static void test_small_writes_share_full_records(void **state)
+TEST(test_small_writes_share_full_records)
 {
     enum { TLS_1_3_OVERHEAD = 22 };
     struct fixture *f = *state;
@@ -353,7 +355,7 @@ static void fill_socket(struct fixture *f)
     RUN_UNTIL(f->env, env_stream_pending(f->client.socket) > 0);
 }
 
-static void test_encryption_waits_while_socket_is_full(void **state)
+TEST(test_encryption_waits_while_socket_is_full)
 {
     struct fixture *f = *state;
     assert_connects(f);
@@ -368,7 +370,7 @@ static void test_encryption_waits_while_socket_is_full(void **state)
     RUN_UNTIL(f->env, f->server.received == f->client.sent && f->client.completed == 2);
 }
 
-static void test_buffered_input_is_delivered_on_resume(void **state)
+TEST(test_buffered_input_is_delivered_on_resume)
 {
     struct fixture *f = *state;
     assert_connects(f);
@@ -388,7 +390,7 @@ static void test_buffered_input_is_delivered_on_resume(void **state)
     assert_int_equal(f->server.status, ERR_CLOSED);
 }
 
-static void test_handshake_continues_from_bytes_already_read(void **state)
+TEST(test_handshake_continues_from_bytes_already_read)
 {
     struct fixture *f = *state;
     connect_sockets(f, &f->client, &f->server);
@@ -405,7 +407,7 @@ static void test_handshake_continues_from_bytes_already_read(void **state)
 
 /* ---- closing ---- */
 
-static void test_close_is_safe_after_any_number_of_iterations(void **state)
+TEST(test_close_is_safe_after_any_number_of_iterations)
 {
     struct fixture *f = *state;
     for (unsigned round = 0; round < 16; round++) {
@@ -422,7 +424,7 @@ static void test_close_is_safe_after_any_number_of_iterations(void **state)
     }
 }
 
-static void test_close_cancels_blocked_writes(void **state)
+TEST(test_close_cancels_blocked_writes)
 {
     struct fixture *f = *state;
     assert_connects(f);
@@ -433,7 +435,7 @@ static void test_close_cancels_blocked_writes(void **state)
     assert_int_equal(f->client.write_statuses[2], ERR_CANCELED);
 }
 
-static void test_close_in_read_callback_ends_delivery(void **state)
+TEST(test_close_in_read_callback_ends_delivery)
 {
     struct fixture *f = *state;
     assert_connects(f);
@@ -444,7 +446,7 @@ static void test_close_in_read_callback_ends_delivery(void **state)
     assert_int_equal(f->server.received, 15);
 }
 
-static void test_writing_continues_after_close_notify(void **state)
+TEST(test_writing_continues_after_close_notify)
 {
     struct fixture *f = *state;
     for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
@@ -465,7 +467,7 @@ static void test_writing_continues_after_close_notify(void **state)
     }
 }
 
-static void test_reading_continues_after_half_close(void **state)
+TEST(test_reading_continues_after_half_close)
 {
     struct fixture *f = *state;
     for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
@@ -485,7 +487,7 @@ static void test_reading_continues_after_half_close(void **state)
     }
 }
 
-static void test_truncated_record_is_not_delivered(void **state)
+TEST(test_truncated_record_is_not_delivered)
 {
     struct fixture *f = *state;
     connect_bare(f, TLS1_3_VERSION);
@@ -498,7 +500,7 @@ static void test_truncated_record_is_not_delivered(void **state)
     assert_int_equal(f->server.received, 100);
 }
 
-static void test_altered_record_fails_stream(void **state)
+TEST(test_altered_record_fails_stream)
 {
     struct fixture *f = *state;
     char *bytes;
@@ -514,7 +516,7 @@ static void test_altered_record_fails_stream(void **state)
 
 /* ---- certificates ---- */
 
-static void test_certificate_of_other_authority_is_rejected(void **state)
+TEST(test_certificate_of_other_authority_is_rejected)
 {
     struct fixture *f = *state;
     struct certificate other_ca, stranger;
@@ -529,7 +531,7 @@ static void test_certificate_of_other_authority_is_rejected(void **state)
     assert_handshake_fails(f, &f->client, "certificate is invalid");
 }
 
-static void test_certificate_outside_its_dates_or_purpose_is_rejected(void **state)
+TEST(test_certificate_outside_its_dates_or_purpose_is_rejected)
 {
     struct fixture *f = *state;
     int64_t now_ms = env_wall_ms(f->env);
@@ -547,7 +549,7 @@ static void test_certificate_outside_its_dates_or_purpose_is_rejected(void **sta
     }
 }
 
-static void test_missing_certificate_is_accepted_only_if_optional(void **state)
+TEST(test_missing_certificate_is_accepted_only_if_optional)
 {
     struct fixture *f = *state;
     for (enum tls_verify verify = TLS_VERIFY_OPTIONAL; verify <= TLS_VERIFY_REQUIRED; verify++) {
@@ -572,7 +574,7 @@ static void assert_name(struct fixture *f, enum tls_name type, unsigned index, c
 
 /* Lesson: a broker that matched subjects loosely let one certificate pass as another user. A name must be
  * complete and escaped, and is never truncated. */
-static void test_certificate_names_are_exact(void **state)
+TEST(test_certificate_names_are_exact)
 {
     struct fixture *f = *state;
     char names[600], name[TLS_NAME_SIZE];
@@ -594,7 +596,7 @@ static void test_certificate_names_are_exact(void **state)
 
 /* ---- pre-shared keys ---- */
 
-static void test_any_accepted_psk_connects(void **state)
+TEST(test_any_accepted_psk_connects)
 {
     struct fixture *f = *state;
     f->server_options = (struct tls_options){.psks = {{1}, {2}}, .psk_count = 2};
@@ -606,7 +608,7 @@ static void test_any_accepted_psk_connects(void **state)
     }
 }
 
-static void test_wrong_psk_is_rejected(void **state)
+TEST(test_wrong_psk_is_rejected)
 {
     struct fixture *f = *state;
     f->server_options = (struct tls_options){.psks = {{1}}, .psk_count = 1};
@@ -618,7 +620,7 @@ static void test_wrong_psk_is_rejected(void **state)
 
 /* Lesson: a stranger could pass as a peer. A server that lacks the secret must not get by with a certificate.
  */
-static void test_psk_client_rejects_server_with_certificate(void **state)
+TEST(test_psk_client_rejects_server_with_certificate)
 {
     struct fixture *f = *state;
     f->server_options.verify = TLS_VERIFY_NONE;
@@ -628,7 +630,7 @@ static void test_psk_client_rejects_server_with_certificate(void **state)
 
 /* ---- hostile and mistaken clients ---- */
 
-static void test_plain_text_is_named(void **state)
+TEST(test_plain_text_is_named)
 {
     struct fixture *f = *state;
     connect_raw_client(f);
@@ -644,7 +646,7 @@ static void test_plain_text_is_named(void **state)
     assert_fails(f, &f->client, "responded in plain text");
 }
 
-static void test_connection_without_bytes_is_not_a_failure(void **state)
+TEST(test_connection_without_bytes_is_not_a_failure)
 {
     struct fixture *f = *state;
     connect_raw_client(f);
@@ -654,7 +656,7 @@ static void test_connection_without_bytes_is_not_a_failure(void **state)
     assert_int_equal(tls_counters(f->tls, TLS_FOR_CLIENTS)->failed_handshakes, 0);
 }
 
-static void test_old_versions_and_weak_suites_are_rejected(void **state)
+TEST(test_old_versions_and_weak_suites_are_rejected)
 {
     struct fixture *f = *state;
     create_bare(f, TLS1_1_VERSION);
@@ -673,7 +675,7 @@ static void test_old_versions_and_weak_suites_are_rejected(void **state)
 }
 
 /* Lesson: brokers allocated whatever size an unauthenticated client announced. */
-static void test_oversized_handshake_is_rejected(void **state)
+TEST(test_oversized_handshake_is_rejected)
 {
     struct fixture *f = *state;
     connect_raw_client(f);
@@ -691,7 +693,7 @@ static void test_oversized_handshake_is_rejected(void **state)
     assert_fails(f, &f->server, "larger than 32 KiB");
 }
 
-static void test_key_updates_are_limited(void **state)
+TEST(test_key_updates_are_limited)
 {
     struct fixture *f = *state;
     connect_bare(f, TLS1_3_VERSION);
@@ -706,7 +708,7 @@ static void test_key_updates_are_limited(void **state)
     assert_fails(f, &f->server, "too many key updates");
 }
 
-static void test_renegotiation_is_rejected(void **state)
+TEST(test_renegotiation_is_rejected)
 {
     struct fixture *f = *state;
     connect_bare(f, TLS1_2_VERSION);
@@ -718,7 +720,7 @@ static void test_renegotiation_is_rejected(void **state)
 }
 
 /* The crowd's handshakes need several time budgets on any machine: each signs with a 3072-bit RSA key. */
-static void test_peer_handshake_overtakes_waiting_clients(void **state)
+TEST(test_peer_handshake_overtakes_waiting_clients)
 {
     struct fixture *f = *state;
     struct end *clients = memory_zalloc(2 * CROWD * sizeof(*clients)), *servers = clients + CROWD;
@@ -751,38 +753,8 @@ static void test_peer_handshake_overtakes_waiting_clients(void **state)
     free(clients);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_writes_of_any_shape_arrive_in_order),
-        TEST(test_small_writes_share_full_records),
-        TEST(test_encryption_waits_while_socket_is_full),
-        TEST(test_buffered_input_is_delivered_on_resume),
-        TEST(test_handshake_continues_from_bytes_already_read),
-        TEST(test_close_is_safe_after_any_number_of_iterations),
-        TEST(test_close_cancels_blocked_writes),
-        TEST(test_close_in_read_callback_ends_delivery),
-        TEST(test_writing_continues_after_close_notify),
-        TEST(test_reading_continues_after_half_close),
-        TEST(test_truncated_record_is_not_delivered),
-        TEST(test_altered_record_fails_stream),
-        TEST(test_certificate_of_other_authority_is_rejected),
-        TEST(test_certificate_outside_its_dates_or_purpose_is_rejected),
-        TEST(test_missing_certificate_is_accepted_only_if_optional),
-        TEST(test_certificate_names_are_exact),
-        TEST(test_any_accepted_psk_connects),
-        TEST(test_wrong_psk_is_rejected),
-        TEST(test_psk_client_rejects_server_with_certificate),
-        TEST(test_plain_text_is_named),
-        TEST(test_connection_without_bytes_is_not_a_failure),
-        TEST(test_old_versions_and_weak_suites_are_rejected),
-        TEST(test_oversized_handshake_is_rejected),
-        TEST(test_key_updates_are_limited),
-        TEST(test_renegotiation_is_rejected),
-        TEST(test_peer_handshake_overtakes_waiting_clients),
-    };
     signal(SIGPIPE, SIG_IGN);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -58,7 +58,9 @@ static void compute(struct env_timer *timer)
     activity_end(rig.env);
 }
 
-static void test_watchdog_names_a_computation_during_and_after_it(void **state)
+TEST_FIXTURE(helper_env_create, helper_env_destroy);
+
+TEST(test_watchdog_names_a_computation_during_and_after_it)
 {
     watch(*state, compute);
     const char *after = strstr(rig.log, "the event loop is still held");
@@ -74,20 +76,9 @@ static void block(struct env_timer *timer)
         usleep(10000);
 }
 
-static void test_watchdog_does_not_call_waiting_a_computation(void **state)
+TEST(test_watchdog_does_not_call_waiting_a_computation)
 {
     watch(*state, block);
     assert_non_null(strstr(rig.log, "stopped, starved of CPU time or blocked"));
     assert_null(strstr(rig.log, "a computation"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_watchdog_names_a_computation_during_and_after_it,
-                                        helper_env_create, helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_watchdog_does_not_call_waiting_a_computation, helper_env_create,
-                                        helper_env_destroy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,7 +33,9 @@ static void on_job_done(struct env_work *work)
     container_of(work, struct member, work)->rendezvous->done++;
 }
 
-static void test_work_pool_runs_sixteen_jobs_concurrently(void **state)
+TEST_FIXTURE(helper_env_create, helper_env_destroy);
+
+TEST(test_work_pool_runs_sixteen_jobs_concurrently)
 {
     struct env *env = *state;
     struct member members[PARALLEL] = {0};
@@ -77,7 +79,7 @@ static void count_done(struct env_work *work)
 
 /* Submits more jobs than there are threads. Each is resubmitted and finally freed from its `done`
  * callback. */
-static void test_work_done_callback_may_resubmit_or_free_job(void **state)
+TEST(test_work_done_callback_may_resubmit_or_free_job)
 {
     struct env *env = *state;
     enum { JOBS = 500 };
@@ -91,9 +93,8 @@ static void test_work_done_callback_may_resubmit_or_free_job(void **state)
     assert_int_equal(done, JOBS);
 }
 
-static void test_env_destroy_waits_for_jobs(void **state)
+TEST_WITH(test_env_destroy_waits_for_jobs, NULL, NULL)
 {
-    (void)state;
     struct env *env = env_uv_create(1);
     unsigned done = 0;
     struct counter *c = memory_zalloc(sizeof(*c));
@@ -103,7 +104,7 @@ static void test_env_destroy_waits_for_jobs(void **state)
     assert_int_equal(done, 1);
 }
 
-static void test_compute_job_runs_while_all_workers_are_blocked(void **state)
+TEST(test_compute_job_runs_while_all_workers_are_blocked)
 {
     struct env *env = *state;
     struct member members[PARALLEL + 1] = {0};
@@ -115,18 +116,4 @@ static void test_compute_job_runs_while_all_workers_are_blocked(void **state)
     }
     RUN_UNTIL(env, rendezvous.done == PARALLEL + 1);
     pthread_barrier_destroy(&rendezvous.barrier);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_work_pool_runs_sixteen_jobs_concurrently, helper_env_create,
-                                        helper_env_destroy),
-        cmocka_unit_test_setup_teardown(test_work_done_callback_may_resubmit_or_free_job, helper_env_create,
-                                        helper_env_destroy),
-        cmocka_unit_test(test_env_destroy_waits_for_jobs),
-        cmocka_unit_test_setup_teardown(test_compute_job_runs_while_all_workers_are_blocked,
-                                        helper_env_create, helper_env_destroy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,12 +6,10 @@
 #include "node/monitor/history.h"
 #include "node/monitor/metric_checks.h"
 #include "node/monitor/trend.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static unsigned fired, resolved;
 static uint64_t now_ms;
@@ -24,13 +22,14 @@ static void count_change(void *data, const struct alert *alert, bool fires)
 
 static struct alert_table table = {.changed = count_change};
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     alert_table_close(&table);
     fired = resolved = 0;
     return 0;
 }
+
+TEST_FIXTURE(NULL, reset);
 
 /* Evaluates the table twice per second, while the condition `code` holds unless it is NULL. */
 static void run(const char *code, unsigned seconds)
@@ -42,17 +41,15 @@ static void run(const char *code, unsigned seconds)
     }
 }
 
-static void test_every_problem_has_a_rule(void **state)
+TEST(test_every_problem_has_a_rule)
 {
-    (void)state;
 #define X(name, code, severity, advice) assert_non_null(alert_rule_find(code));
     PROBLEM_TABLE(X)
 #undef X
 }
 
-static void test_alert_does_not_fire_for_short_or_unknown_conditions(void **state)
+TEST(test_alert_does_not_fire_for_short_or_unknown_conditions)
 {
-    (void)state;
     for (int i = 0; i < 10; i++) {
         run("leaderless", 2);
         run("from_a_newer_node", 1);
@@ -62,9 +59,8 @@ static void test_alert_does_not_fire_for_short_or_unknown_conditions(void **stat
     assert_int_equal(fired, 1);
 }
 
-static void test_alert_keeps_firing_during_a_crash_loop(void **state)
+TEST(test_alert_keeps_firing_during_a_crash_loop)
 {
-    (void)state;
     for (int i = 0; i < 50; i++) {
         run("node_down", 1);
         run(NULL, 5);
@@ -77,10 +73,9 @@ static void test_alert_keeps_firing_during_a_crash_loop(void **state)
     assert_int_equal(resolved, ALERT_FLAP_FIRINGS + 1);
 }
 
-static void test_node_alert_fires_although_queues_exceed_the_limit(void **state)
+TEST(test_node_alert_fires_although_queues_exceed_the_limit)
 {
     char name[32];
-    (void)state;
     for (int i = 0; i < 2 * ALERTS_MAX; i++) {
         snprintf(name, sizeof(name), "\xff%d", i);
         alert_table_observe(&table, &(struct alert_condition){"dead_letters", "", 1, "/", .name = name});
@@ -103,19 +98,17 @@ static bool advice_has(const char *group, const char *text)
     return has_text;
 }
 
-static void test_lag_alert_mentions_readers_only_if_it_is_about_them(void **state)
+TEST(test_lag_alert_mentions_readers_only_if_it_is_about_them)
 {
-    (void)state;
     assert_true(advice_has("billing", "flotilla group delete billing"));
     assert_false(advice_has("billing", "without a consumer group"));
     assert_true(advice_has("readers:2:orders", "without a consumer group"));
     assert_false(advice_has("readers:2:orders", "group delete"));
 }
 
-static void test_backlog_grows_only_if_its_minimum_keeps_rising(void **state)
+TEST(test_backlog_grows_only_if_its_minimum_keeps_rising)
 {
     struct backlog_trend constant = {0}, sawtooth = {0}, small = {0}, stairs = {0}, growing = {0};
-    (void)state;
     for (uint64_t i = 1; i <= 100; i++) {
         backlog_trend_add(&constant, 1000000);
         backlog_trend_add(&sawtooth, 5000 + i % 6 * 10000);
@@ -132,10 +125,9 @@ static void test_backlog_grows_only_if_its_minimum_keeps_rising(void **state)
     assert_false(growing.has_grown);
 }
 
-static void test_disk_fills_only_if_it_is_low_and_shrinks_quickly(void **state)
+TEST(test_disk_fills_only_if_it_is_low_and_shrinks_quickly)
 {
     struct disk_trend slow = {0}, spacious = {0}, filling = {0};
-    (void)state;
     for (uint64_t i = 0; i <= 60; i++) {
         disk_trend_add(&slow, 20000 - i, 100000);
         disk_trend_add(&spacious, 90000 - 100 * i, 100000);
@@ -145,13 +137,12 @@ static void test_disk_fills_only_if_it_is_low_and_shrinks_quickly(void **state)
     assert_int_equal(filling.minutes_left, 10);
 }
 
-static void test_only_an_alert_without_a_prometheus_rule_has_a_gauge(void **state)
+TEST(test_only_an_alert_without_a_prometheus_rule_has_a_gauge)
 {
     static const char name[] = "flotilla_alerts_without_rule",
                       labels[] = "code=\"majority_lost\",severity=\"error\"";
     struct metrics registry;
     double value;
-    (void)state;
     metrics_init(&registry);
     struct alert_metrics *m = alert_metrics_create(&registry);
 
@@ -179,7 +170,7 @@ static void append_code(void *codes, const char *code, const char *message)
     strcat(codes, code);
 }
 
-static void test_metric_checks_follow_their_metrics(void **state)
+TEST(test_metric_checks_follow_their_metrics)
 {
     const struct {
         const char *code, *metric, *total; /* The total is 100. */
@@ -200,7 +191,6 @@ static void test_metric_checks_follow_their_metrics(void **state)
         {"peer_messages_corrupt", "flotilla_raft_messages_corrupt_total", "unused", 0, 1, true},
         {"peer_messages_corrupt", "flotilla_rpc_messages_invalid_total", "unused", 0, 1, true},
     };
-    (void)state;
     assert_int_equal(sizeof(cases) / sizeof(cases[0]), METRIC_CHECKS);
     for (size_t i = 0; i < METRIC_CHECKS; i++) {
         struct metrics registry;
@@ -236,13 +226,12 @@ static void check_sample(void *count, const struct sample *sample)
     assert_in_range(sample->values[SAMPLE_PRODUCE_P99_US], 9000, 10200);
 }
 
-static void test_history_merges_shares_and_keeps_an_hour(void **state)
+TEST(test_history_merges_shares_and_keeps_an_hour)
 {
     static struct history_ring ring;
     struct histogram fast = {0}, slow = {0};
     struct sample share = {1800000000000, {7}};
     unsigned count = 0;
-    (void)state;
     fast.counts[histogram_bucket_of(100000)] = 90;
     slow.counts[histogram_bucket_of(9000000)] = 10;
     for (int i = 0; i < 2 * HISTORY_SAMPLES; i++) {
@@ -255,22 +244,4 @@ static void test_history_merges_shares_and_keeps_an_hour(void **state)
     assert_int_equal(count, 0);
     history_ring_each(&ring, share.time_ms + HISTORY_SETTLE_MS, 0, check_sample, &count);
     assert_int_equal(count, HISTORY_SAMPLES);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_teardown(name, reset)
-    const struct CMUnitTest tests[] = {
-        TEST(test_every_problem_has_a_rule),
-        TEST(test_alert_does_not_fire_for_short_or_unknown_conditions),
-        TEST(test_alert_keeps_firing_during_a_crash_loop),
-        TEST(test_node_alert_fires_although_queues_exceed_the_limit),
-        TEST(test_lag_alert_mentions_readers_only_if_it_is_about_them),
-        TEST(test_backlog_grows_only_if_its_minimum_keeps_rising),
-        TEST(test_disk_fills_only_if_it_is_low_and_shrinks_quickly),
-        TEST(test_only_an_alert_without_a_prometheus_rule_has_a_gauge),
-        TEST(test_metric_checks_follow_their_metrics),
-        TEST(test_history_merges_shares_and_keeps_an_hour),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,13 +8,11 @@
 #include "proto/util/units.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CORES = 2, PARTITIONS = 30, SETTLE_MS = 20000 };
 
@@ -131,31 +129,29 @@ static void open_cluster(unsigned hosts)
     run_ms(SETTLE_MS); /* The partitions become quiescent. */
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_cluster(3);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     local_nodes_close(&cluster);
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* ---- failures ---- */
 
-static void test_start_of_a_cluster_and_a_new_topic_are_no_events(void **state)
+TEST(test_start_of_a_cluster_and_a_new_topic_are_no_events)
 {
-    (void)state;
     assert_int_equal(json_array_size(events(0, NULL)), 0);
 }
 
-static void test_kill_is_a_few_lines_on_every_node_even_with_a_quick_restart(void **state)
+TEST(test_kill_is_a_few_lines_on_every_node_even_with_a_quick_restart)
 {
-    (void)state;
     const json_int_t leaders = leaders_of(0);
     local_nodes_kill_node(&cluster, 0);
     run_ms(100);
@@ -172,9 +168,8 @@ static void test_kill_is_a_few_lines_on_every_node_even_with_a_quick_restart(voi
 }
 
 /* libraft keeps the old leader when a follower enters a new term to vote. */
-static void test_voter_does_not_take_the_dead_node_for_the_new_leader(void **state)
+TEST(test_voter_does_not_take_the_dead_node_for_the_new_leader)
 {
-    (void)state;
     call(cluster.nodes[0], "createTopic",
          json_pack("{ss si si}", "name", "u", "partitions", 4 * PARTITIONS, "replicas", 3));
     run_ms(SETTLE_MS);
@@ -194,9 +189,8 @@ static void test_voter_does_not_take_the_dead_node_for_the_new_leader(void **sta
     }
 }
 
-static void test_thawed_node_does_not_claim_that_the_others_left(void **state)
+TEST(test_thawed_node_does_not_claim_that_the_others_left)
 {
-    (void)state;
     const json_int_t leaders = leaders_of(0);
     sim_host_freeze(cluster.hosts[0]);
     run_ms(8000);
@@ -219,9 +213,8 @@ static void test_thawed_node_does_not_claim_that_the_others_left(void **state)
     assert_int_equal(changes, 2);
 }
 
-static void test_short_freeze_is_recorded_once(void **state)
+TEST(test_short_freeze_is_recorded_once)
 {
-    (void)state;
     sim_host_freeze(cluster.hosts[0]);
     run_ms(900);
     sim_host_thaw(cluster.hosts[0]);
@@ -229,9 +222,8 @@ static void test_short_freeze_is_recorded_once(void **state)
     assert_failover(1);
 }
 
-static void test_cut_off_node_reports_only_itself(void **state)
+TEST(test_cut_off_node_reports_only_itself)
 {
-    (void)state;
     sim_host_isolate(cluster.hosts[0]);
     run_ms(8000);
     assert_string_equal(story(0), "node_isolated 1, ");
@@ -244,9 +236,8 @@ static void test_cut_off_node_reports_only_itself(void **state)
     assert_int_equal(json_array_size(events(0, "leaders_moved")), 2);
 }
 
-static void test_two_nodes_that_are_cut_off_together_do_not_blame_the_majority(void **state)
+TEST_WITH(test_two_nodes_that_are_cut_off_together_do_not_blame_the_majority, NULL, tear_down)
 {
-    (void)state;
     open_cluster(5);
     for (unsigned i = 0; i < 6; i++) {
         sim_link_cut(cluster.hosts[i % 2], cluster.hosts[2 + i / 2]);
@@ -261,9 +252,8 @@ static void test_two_nodes_that_are_cut_off_together_do_not_blame_the_majority(v
     assert_int_equal(integer(json_array_get(left, 0), "node") * integer(json_array_get(left, 1), "node"), 2);
 }
 
-static void test_survivor_of_a_lost_majority_reports_the_exits_and_the_time_without_leaders(void **state)
+TEST(test_survivor_of_a_lost_majority_reports_the_exits_and_the_time_without_leaders)
 {
-    (void)state;
     local_nodes_kill_node(&cluster, 0);
     local_nodes_kill_node(&cluster, 1);
     run_ms(10000);
@@ -279,9 +269,8 @@ static void test_survivor_of_a_lost_majority_reports_the_exits_and_the_time_with
     assert_in_range(integer(json_array_get(events(0, "leaders_moved"), 0), "duration_ms"), 10000, 15000);
 }
 
-static void test_planned_stop_is_no_warning(void **state)
+TEST(test_planned_stop_is_no_warning)
 {
-    (void)state;
     local_nodes_stop_node(&cluster, 0, true);
     run_ms(3000);
     assert_string_equal(story(1), "leaders_moved 0, node_left 1, ");
@@ -290,9 +279,8 @@ static void test_planned_stop_is_no_warning(void **state)
     local_nodes_start_node(&cluster, 0);
 }
 
-static void test_frozen_core_is_no_departure_of_its_host(void **state)
+TEST(test_frozen_core_is_no_departure_of_its_host)
 {
-    (void)state;
     sim_loop_freeze(cluster.cores[1][0]->env);
     run_ms(8000);
     sim_host_thaw(cluster.hosts[1]);
@@ -300,9 +288,8 @@ static void test_frozen_core_is_no_departure_of_its_host(void **state)
     assert_int_equal(json_array_size(events(0, "node_left")), 0);
 }
 
-static void test_poller_gets_only_what_is_new(void **state)
+TEST(test_poller_gets_only_what_is_new)
 {
-    (void)state;
     local_nodes_kill_node(&cluster, 2);
     run_ms(10000);
     json_int_t now_ms = integer(call(cluster.nodes[0], "listEvents", json_object()), "now_ms");
@@ -330,9 +317,8 @@ static unsigned count_messages(const char *type, const char *part)
     return count;
 }
 
-static void test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_the_survivor(void **state)
+TEST(test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_the_survivor)
 {
-    (void)state;
     sim_host_freeze(cluster.hosts[1]);
     sim_host_freeze(cluster.hosts[2]);
     run_ms(9000);
@@ -346,9 +332,8 @@ static void test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_t
     assert_in_range(integer(json_array_get(events(0, "node_isolated"), 0), "duration_ms"), 9000, 11000);
 }
 
-static void test_restart_of_all_nodes_is_one_event_and_a_late_node_another(void **state)
+TEST(test_restart_of_all_nodes_is_one_event_and_a_late_node_another)
 {
-    (void)state;
     for (unsigned i = 0; i < 3; i++)
         local_nodes_kill_node(&cluster, i);
     restart(0);
@@ -363,9 +348,8 @@ static void test_restart_of_all_nodes_is_one_event_and_a_late_node_another(void 
     assert_null(json_object_get(json_array_get(events(0, "node_returned"), 0), "duration_ms"));
 }
 
-static void test_single_node_reports_only_its_second_start(void **state)
+TEST_WITH(test_single_node_reports_only_its_second_start, NULL, tear_down)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, 1, 1, use_cores);
     run_ms(SETTLE_MS);
     assert_string_equal(story(0), "");
@@ -375,9 +359,8 @@ static void test_single_node_reports_only_its_second_start(void **state)
     assert_string_equal(story(0), "node_returned 1, ");
 }
 
-static void test_rolling_restart_has_the_transfers_of_each_node(void **state)
+TEST(test_rolling_restart_has_the_transfers_of_each_node)
 {
-    (void)state;
     for (unsigned i = 0; i < 3; i++) {
         local_nodes_stop_node(&cluster, i, true);
         local_nodes_start_node(&cluster, i);
@@ -398,9 +381,8 @@ static struct cluster_events *events_of_first_node(void)
     return container_of((void *)(uintptr_t)log, struct cluster_events, log);
 }
 
-static void test_final_event_does_not_grow_after_a_stall_of_its_author(void **state)
+TEST(test_final_event_does_not_grow_after_a_stall_of_its_author)
 {
-    (void)state;
     struct cluster_events *e = events_of_first_node();
     for (unsigned i = 1; i <= 2; i++) {
         draft_describe(draft_extend(e, EVENT_TYPE(GROUP_REBALANCED), 0, "g", events_now_ms(e), 5000),
@@ -416,9 +398,8 @@ static void test_final_event_does_not_grow_after_a_stall_of_its_author(void **st
     assert_int_equal(count_messages("group_rebalanced", "version 2"), 1);
 }
 
-static void test_alert_does_not_resolve_when_a_second_node_dies(void **state)
+TEST(test_alert_does_not_resolve_when_a_second_node_dies)
 {
-    (void)state;
     local_nodes_kill_node(&cluster, 1);
     run_ms(SETTLE_MS);
     assert_int_equal(count_messages("alert", "under_replicated fires"), 1);
@@ -432,9 +413,8 @@ static void test_alert_does_not_resolve_when_a_second_node_dies(void **state)
     assert_int_equal(count_messages("alert", "under_replicated is resolved"), 1);
 }
 
-static void test_message_names_no_node_as_both_source_and_target(void **state)
+TEST(test_message_names_no_node_as_both_source_and_target)
 {
-    (void)state;
     struct cluster_events *e = events_of_first_node();
     for (uint32_t i = 0; i < 6; i++)
         cluster_events_note_leader(e, 1000000 + i / 2, 1 + (i + 1) / 2 % 3);
@@ -444,10 +424,9 @@ static void test_message_names_no_node_as_both_source_and_target(void **state)
 
 /* ---- floods ---- */
 
-static void test_storm_of_rebalances_is_summarized(void **state)
+TEST(test_storm_of_rebalances_is_summarized)
 {
     enum { STORM = 200, GROUPS = 5000 };
-    (void)state;
     struct cluster_events *e = events_of_first_node();
     const struct event_log *log = &e->log;
     for (unsigned i = 0; i < STORM; i++) {
@@ -482,11 +461,10 @@ static void put_flood(struct event_log *log, unsigned number)
     event_log_put(log, &e, 0);
 }
 
-static void test_log_keeps_a_failure_through_floods_in_any_order(void **state)
+TEST_WITH(test_log_keeps_a_failure_through_floods_in_any_order, NULL, NULL)
 {
     enum { FLOOD = 3000 };
     static struct event_log forward, backward;
-    (void)state;
     for (unsigned i = 0; i < 2 * FLOOD; i++) {
         put_flood(&forward, i % FLOOD);
         put_flood(&backward, FLOOD - 1 - i % FLOOD);
@@ -498,12 +476,11 @@ static void test_log_keeps_a_failure_through_floods_in_any_order(void **state)
     event_log_close(&backward);
 }
 
-static void test_log_rejects_invalid_events_of_a_peer(void **state)
+TEST_WITH(test_log_rejects_invalid_events_of_a_peer, NULL, NULL)
 {
     static struct event_log log;
     const cluster_event valid = FLOTILLA__MONITOR__EVENT__INIT;
     cluster_event invalid[] = {valid, valid, valid, valid};
-    (void)state;
     invalid[0].type = (Flotilla__Monitor__Event__Type)EVENT_TYPES;
     invalid[1].severity = (Flotilla__Monitor__Event__Severity)-1;
     invalid[2].message = (char[]){"\xff"};
@@ -511,35 +488,4 @@ static void test_log_rejects_invalid_events_of_a_peer(void **state)
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
         event_log_put(&log, &invalid[i], 0);
     assert_int_equal(log.count, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_start_of_a_cluster_and_a_new_topic_are_no_events),
-        TEST(test_kill_is_a_few_lines_on_every_node_even_with_a_quick_restart),
-        TEST(test_voter_does_not_take_the_dead_node_for_the_new_leader),
-        TEST(test_thawed_node_does_not_claim_that_the_others_left),
-        TEST(test_short_freeze_is_recorded_once),
-        TEST(test_cut_off_node_reports_only_itself),
-        cmocka_unit_test_teardown(test_two_nodes_that_are_cut_off_together_do_not_blame_the_majority,
-                                  tear_down),
-        TEST(test_survivor_of_a_lost_majority_reports_the_exits_and_the_time_without_leaders),
-        TEST(test_planned_stop_is_no_warning),
-        TEST(test_frozen_core_is_no_departure_of_its_host),
-        TEST(test_poller_gets_only_what_is_new),
-        TEST(test_frozen_majority_is_an_isolation_with_an_end_and_no_failure_of_the_survivor),
-        TEST(test_restart_of_all_nodes_is_one_event_and_a_late_node_another),
-        cmocka_unit_test_teardown(test_single_node_reports_only_its_second_start, tear_down),
-        TEST(test_rolling_restart_has_the_transfers_of_each_node),
-        TEST(test_final_event_does_not_grow_after_a_stall_of_its_author),
-        TEST(test_alert_does_not_resolve_when_a_second_node_dies),
-        TEST(test_message_names_no_node_as_both_source_and_target),
-        TEST(test_storm_of_rebalances_is_summarized),
-        cmocka_unit_test(test_log_keeps_a_failure_through_floods_in_any_order),
-        cmocka_unit_test(test_log_rejects_invalid_events_of_a_peer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

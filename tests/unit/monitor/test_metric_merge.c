@@ -1,12 +1,10 @@
 /* Tests how the metrics of a host's cores are merged. */
 #include "node/monitor/metrics/metric_merge.h"
 #include "node/monitor/metrics/metric_rules.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define FAMILY(name, type)      "# HELP flotilla_" name " Text.\n# TYPE flotilla_" name " " type "\n"
 #define PAGE(name, type, value) FAMILY(name, type) "flotilla_" name " " value "\n"
@@ -28,16 +26,16 @@ static const char *print(void)
     return (const char *)page.data;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     metric_merge_close(&table);
     return 0;
 }
 
-static void test_gauges_follow_their_rules(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST(test_gauges_follow_their_rules)
 {
-    (void)state;
     update(2, PAGE("clock_trusted", "gauge", "0") PAGE("disk_free_bytes", "gauge", "90")
                   PAGE("disk_slow", "gauge", "1") PAGE("groups", "gauge", "4")
                       PAGE("throttle_rate_bytes_per_second", "gauge", "10"));
@@ -49,17 +47,15 @@ static void test_gauges_follow_their_rules(void **state)
                                          PAGE("throttle_rate_bytes_per_second", "gauge", "20"));
 }
 
-static void test_unknown_value_makes_only_a_sum_unknown(void **state)
+TEST(test_unknown_value_makes_only_a_sum_unknown)
 {
-    (void)state;
     update(0, PAGE("consumer_lag_records", "gauge", "NaN") PAGE("groups", "gauge", "NaN"));
     update(1, PAGE("consumer_lag_records", "gauge", "7") PAGE("groups", "gauge", "7"));
     assert_string_equal(print(), PAGE("consumer_lag_records", "gauge", "7") PAGE("groups", "gauge", "NaN"));
 }
 
-static void test_counter_keeps_what_a_core_counted_before_it_restarted_or_left(void **state)
+TEST(test_counter_keeps_what_a_core_counted_before_it_restarted_or_left)
 {
-    (void)state;
     update(0, PAGE("fetches_total", "counter", "5") PAGE("groups", "gauge", "1"));
     update(1, PAGE("fetches_total", "counter", "100") PAGE("groups", "gauge", "1"));
     assert_string_equal(print(), PAGE("fetches_total", "counter", "105") PAGE("groups", "gauge", "2"));
@@ -72,9 +68,8 @@ static void test_counter_keeps_what_a_core_counted_before_it_restarted_or_left(v
 
 #define RECORDS(value) FAMILY("in_total", "counter") "flotilla_in_total{topic=\"a b\"} " value "\n"
 
-static void test_series_continues_on_another_core_and_ends_with_the_last(void **state)
+TEST(test_series_continues_on_another_core_and_ends_with_the_last)
 {
-    (void)state;
     update(0, RECORDS("40"));
     assert_string_equal(print(), RECORDS("40"));
     update(0, "");
@@ -85,13 +80,12 @@ static void test_series_continues_on_another_core_and_ends_with_the_last(void **
 }
 
 /* These counters are replicated, so a new leader continues with the value of the old one. */
-static void test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores(void **state)
+TEST(test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores)
 {
     static const char *const pages[] = {
         PAGE("queue_acknowledged_total", "counter", "7"), PAGE("queue_dead_lettered_total", "counter", "7"),
         PAGE("queue_dropped_total", "counter", "7"),      PAGE("queue_expired_total", "counter", "7"),
         PAGE("queue_lost_total", "counter", "7"),         PAGE("queue_retried_total", "counter", "7")};
-    (void)state;
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
         update(0, pages[i]);
         update(1, pages[i]);
@@ -102,9 +96,8 @@ static void test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores(voi
     }
 }
 
-static void test_scrub_pass_of_every_core_is_one_pass_of_the_host(void **state)
+TEST(test_scrub_pass_of_every_core_is_one_pass_of_the_host)
 {
-    (void)state;
     update(0, PAGE("scrub_passes_total", "counter", "1"));
     update(1, PAGE("scrub_passes_total", "counter", "1"));
     assert_string_equal(print(), PAGE("scrub_passes_total", "counter", "1"));
@@ -115,9 +108,8 @@ static void test_scrub_pass_of_every_core_is_one_pass_of_the_host(void **state)
     "flotilla_t_bucket{le=\"1\"} " small "\nflotilla_t_bucket{le=\"+Inf\"} " all "\nflotilla_t_sum " sum     \
     "\nflotilla_t_count " all "\n"
 
-static void test_histograms_are_summed_by_bucket(void **state)
+TEST(test_histograms_are_summed_by_bucket)
 {
-    (void)state;
     update(0, HISTOGRAM("1", "2", "2.25"));
     update(1, HISTOGRAM("0", "3", "9.5"));
     assert_string_equal(print(), HISTOGRAM("1", "5", "11.75"));
@@ -129,9 +121,8 @@ static void test_histograms_are_summed_by_bucket(void **state)
     "flotilla_event_loop_utilization_ratio{core=\"1\"} "                                                     \
     "0.5\n"
 
-static void test_series_of_a_loop_have_one_core_label(void **state)
+TEST(test_series_of_a_loop_have_one_core_label)
 {
-    (void)state;
     update(0, STALLS "flotilla_event_loop_stalls_total 1\n");
     update(1, STALLS "flotilla_event_loop_stalls_total{cause=\"x\"} 2\n" RATIO);
     assert_string_equal(print(), STALLS "flotilla_event_loop_stalls_total{core=\"0\"} 1\n"
@@ -148,10 +139,9 @@ static const char *read_metrics_page(void)
     return text;
 }
 
-static void test_no_gauge_of_the_backup_is_summed(void **state)
+TEST(test_no_gauge_of_the_backup_is_summed)
 {
     char name[128], type[16];
-    (void)state;
     for (const char *at = read_metrics_page(); (at = strstr(at + 1, "| `flotilla_backup_")) != NULL;) {
         assert_int_equal(sscanf(at, "| `%127[^`]` | %15s", name, type), 2);
         if (strcmp(type, "gauge") == 0 && metric_rule_of(name) == RULE_SUM)
@@ -160,33 +150,13 @@ static void test_no_gauge_of_the_backup_is_summed(void **state)
 }
 
 /* A metric that is renamed without its rule would be summed. */
-static void test_every_rule_names_a_documented_metric(void **state)
+TEST(test_every_rule_names_a_documented_metric)
 {
     const char *text = read_metrics_page();
     char name[128];
-    (void)state;
     for (const struct metric_rule_row *row = metric_rule_rows; row->name != NULL; row++) {
         snprintf(name, sizeof(name), "`flotilla_%s`", row->name);
         if (strstr(text, name) == NULL)
             fail_msg("there is no metric %s", name);
     }
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_gauges_follow_their_rules),
-        TEST(test_unknown_value_makes_only_a_sum_unknown),
-        TEST(test_counter_keeps_what_a_core_counted_before_it_restarted_or_left),
-        TEST(test_series_continues_on_another_core_and_ends_with_the_last),
-        TEST(test_totals_of_a_queue_do_not_grow_when_its_leader_changes_cores),
-        TEST(test_scrub_pass_of_every_core_is_one_pass_of_the_host),
-        TEST(test_histograms_are_summed_by_bucket),
-        TEST(test_series_of_a_loop_have_one_core_label),
-        TEST(test_no_gauge_of_the_backup_is_summed),
-        TEST(test_every_rule_names_a_documented_metric),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

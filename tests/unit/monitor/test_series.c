@@ -1,11 +1,9 @@
 /* Tests the table that holds the history of topics, queues and groups. */
 #include "node/monitor/series.h"
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { COUNTER = 0, LEVEL = SERIES_COUNTERS, CAPACITY = 10000 };
 
@@ -13,14 +11,15 @@ static struct series_table table;
 static struct series_sample samples[HISTORY_SAMPLES];
 static size_t sample_count;
 
-static int reset(void **state)
+static int reset(void **)
 {
-    (void)state;
     series_table_close(&table);
     table = (struct series_table){.capacity = CAPACITY};
     series_table_advance(&table, INT64_C(1700000000000));
     return 0;
 }
+
+TEST_FIXTURE(reset, reset);
 
 static struct series_key key_of(const char *name)
 {
@@ -77,10 +76,9 @@ static void assert_values(size_t value, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_series_with_missing_or_repeated_partition_is_unknown(void **state)
+TEST(test_series_with_missing_or_repeated_partition_is_unknown)
 {
     static const int shares[] = {2, 2, 2, 1, 2, 3, 2, 2, 0};
-    (void)state;
     for (uint64_t i = 0; i < sizeof(shares) / sizeof(shares[0]); i++) {
         for (int k = 0; k < shares[i]; k++)
             add("q", one_of(2, 5 * i));
@@ -91,10 +89,9 @@ static void test_series_with_missing_or_repeated_partition_is_unknown(void **sta
     assert_values(COUNTER, "nan 2 2 nan nan nan nan 2 nan");
 }
 
-static void test_rate_after_a_reset_a_new_basis_or_a_pause_is_unknown(void **state)
+TEST(test_rate_after_a_reset_a_new_basis_or_a_pause_is_unknown)
 {
     static const uint64_t values[] = {100, 110, 0, 10, 9000, 9010};
-    (void)state;
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
         struct series_contribution share = one_of(1, values[i]);
         share.basis = values[i] > 1000;
@@ -113,10 +110,9 @@ static bool is_not_secret(const void *context, const unsigned char *suffix)
     return suffix[0] != 's';
 }
 
-static void test_sum_omits_excluded_series_and_needs_all_siblings(void **state)
+TEST(test_sum_omits_excluded_series_and_needs_all_siblings)
 {
     struct series_contribution share = one_of(1, 7);
-    (void)state;
     share.siblings = 3;
     for (int i = 0; i < 2; i++) {
         add("g/a", share);
@@ -132,9 +128,8 @@ static void test_sum_omits_excluded_series_and_needs_all_siblings(void **state)
     assert_values(LEVEL, "7 7");
 }
 
-static void test_table_keeps_an_hour_and_one_point_of_an_idle_series(void **state)
+TEST(test_table_keeps_an_hour_and_one_point_of_an_idle_series)
 {
-    (void)state;
     add("deleted", one_of(1, 1));
     for (uint64_t i = 0; i < 2 * HISTORY_SAMPLES; i++) {
         add("idle", one_of(1, 7));
@@ -149,10 +144,9 @@ static void test_table_keeps_an_hour_and_one_point_of_an_idle_series(void **stat
     assert_int_equal(table.points, 0);
 }
 
-static void test_table_beyond_its_limits_shortens_omits_and_evicts(void **state)
+TEST(test_table_beyond_its_limits_shortens_omits_and_evicts)
 {
     enum { INTERVALS = 20, FAIR_POINTS = SERIES_AVERAGE_POINTS - 1 };
-    (void)state;
     for (uint64_t i = 0; i < INTERVALS; i++) {
         add("idle", one_of(1, 7));
         for (size_t k = 0; k < CAPACITY; k++)
@@ -170,17 +164,4 @@ static void test_table_beyond_its_limits_shortens_omits_and_evicts(void **state)
         advance(1);
     }
     assert_int_equal(read_all("9999", NULL), 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, reset, reset)
-    const struct CMUnitTest tests[] = {
-        TEST(test_series_with_missing_or_repeated_partition_is_unknown),
-        TEST(test_rate_after_a_reset_a_new_basis_or_a_pause_is_unknown),
-        TEST(test_sum_omits_excluded_series_and_needs_all_siblings),
-        TEST(test_table_keeps_an_hour_and_one_point_of_an_idle_series),
-        TEST(test_table_beyond_its_limits_shortens_omits_and_evicts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,7 @@
 /* Tests how a trace connects the copies of a message. */
 #include "node/monitor/trace/timeline.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static Flotilla__Trace__Message *add(struct findings *f, const char *queue, int64_t time_ms,
                                      const char *state)
@@ -24,10 +22,9 @@ static Flotilla__Trace__Message *add(struct findings *f, const char *queue, int6
     return m;
 }
 
-static void test_relocated_message_replaces_one_original(void **state)
+TEST(test_relocated_message_replaces_one_original)
 {
     struct findings f;
-    (void)state;
     findings_init(&f);
     add(&f, "q", 1, TRACE_UNKNOWN);
     const Flotilla__Trace__Message *twin = add(&f, "q", 1, TRACE_UNKNOWN);
@@ -38,12 +35,4 @@ static void test_relocated_message_replaces_one_original(void **state)
     assert_ptr_equal(f.found.messages[0], copy);
     assert_ptr_equal(f.found.messages[1], twin);
     findings_close(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_relocated_message_replaces_one_original),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

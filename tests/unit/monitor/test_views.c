@@ -10,13 +10,11 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { HOSTS = 3, CORES = 3, PARTITIONS = 9, WAIT_STEPS = 240 };
 
@@ -130,9 +128,8 @@ static bool is_settled(void)
            json_array_size(json_object_get(call(cluster.cores[0][0], "listAlerts", "{}"), "items")) == 0;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     const char *seed = getenv("SEED");
     local_nodes_open_simulated(&cluster, seed != NULL ? strtoull(seed, NULL, 10) : 1, HOSTS, use_cores);
     local_nodes_await_cores(&cluster);
@@ -145,18 +142,18 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     local_nodes_close(&cluster);
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* ---- tests ---- */
 
-static void test_every_core_lists_each_host_once(void **state)
+TEST(test_every_core_lists_each_host_once)
 {
-    (void)state;
     for (unsigned core = 0; core < CORES; core++) {
         struct node *n = cluster.cores[1][core];
         const json_t *status = call(n, "getCluster", "{}");
@@ -189,11 +186,10 @@ static void test_every_core_lists_each_host_once(void **state)
     }
 }
 
-static void test_partitions_name_hosts_and_have_their_cores_as_a_detail(void **state)
+TEST(test_partitions_name_hosts_and_have_their_cores_as_a_detail)
 {
     const json_t *placement = call(cluster.cores[2][1], "getPlacement", "{\"topic\": \"t\"}");
     unsigned with_cores = 0;
-    (void)state;
     for (unsigned i = 0; i < PARTITIONS; i++) {
         const json_t *p = item(placement, "items", i);
         assert_in_range(integer(p, "leader"), 1, HOSTS);
@@ -211,10 +207,9 @@ static double own_value(const struct node *n, const char *name)
     return metrics_gauge_sum(&n->metrics, name);
 }
 
-static void test_metrics_of_any_core_describe_the_host(void **state)
+TEST(test_metrics_of_any_core_describe_the_host)
 {
     double replicas = 0, messages = 0;
-    (void)state;
     for (unsigned core = 0; core < CORES; core++)
         replicas += own_value(cluster.cores[0][core], "flotilla_replicas_running");
     assert_true(replicas > own_value(cluster.cores[0][0], "flotilla_replicas_running"));
@@ -241,11 +236,10 @@ static void on_controlled(struct admin_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_commands_reach_all_cores_of_a_host(void **state)
+TEST(test_commands_reach_all_cores_of_a_host)
 {
     struct session session;
     int status = 1;
-    (void)state;
     const json_t *limits =
         call(cluster.cores[0][1], "alterThrottle", "{\"node\": 2, \"max_bytes_per_s\": 50000000}");
     assert_int_equal(integer(limits, "max_bytes_per_s"), 50000000);
@@ -272,12 +266,11 @@ static void on_throttled(struct background_io_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_core_that_starts_late_obeys_earlier_commands(void **state)
+TEST(test_core_that_starts_late_obeys_earlier_commands)
 {
     struct session session;
     int status = 1;
     struct admin_req req = {.data = &status};
-    (void)state;
     local_nodes_stop_node(&cluster, 0, true);
     cluster.configs[0].cores = CORES + 1;
     sim_host_isolate(cluster.hosts[0]); /* The controller cannot add the core yet. */
@@ -301,9 +294,8 @@ static void test_core_that_starts_late_obeys_earlier_commands(void **state)
     assert_int_equal(logger_level(late->logger), LOG_WARN);
 }
 
-static void test_host_that_is_down_is_one_problem_and_one_alert(void **state)
+TEST(test_host_that_is_down_is_one_problem_and_one_alert)
 {
-    (void)state;
     local_nodes_kill_node(&cluster, 2);
     sim_run_for(cluster.sim, 20 * NS_PER_S);
     for (unsigned core = 0; core < CORES; core++) {
@@ -318,11 +310,10 @@ static void test_host_that_is_down_is_one_problem_and_one_alert(void **state)
     }
 }
 
-static void test_stuck_core_is_reported_and_keeps_its_counters(void **state)
+TEST(test_stuck_core_is_reported_and_keeps_its_counters)
 {
     static const char expected[] = "2 core_unresponsive: core 1 does not respond\n";
     struct node *other = cluster.cores[1][2];
-    (void)state;
     double messages = value_in(get(other, "/metrics"), "raft_messages_sent_total");
     sim_loop_freeze(cluster.cores[1][1]->env);
     assert_true(value_in(get(other, "/metrics"), "raft_messages_sent_total") >= messages);
@@ -340,10 +331,9 @@ static void test_stuck_core_is_reported_and_keeps_its_counters(void **state)
     AWAIT(is_settled());
 }
 
-static void test_counters_do_not_decrease_when_surplus_cores_stop(void **state)
+TEST(test_counters_do_not_decrease_when_surplus_cores_stop)
 {
     double messages = 0;
-    (void)state;
     local_nodes_stop_node(&cluster, 0, true);
     cluster.configs[0].cores = 1;
     local_nodes_start_node(&cluster, 0);
@@ -364,9 +354,8 @@ static const char *text_of(const json_t *object, const char *name)
     return json_string_value(json_object_get(object, name));
 }
 
-static void test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrinks(void **state)
+TEST(test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrinks)
 {
-    (void)state;
     struct env *env = cluster.cores[1][2]->env;
     struct node *other = cluster.cores[0][0];
     char first = 0, second = 0;
@@ -397,9 +386,8 @@ static void test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrink
     limit_report(env, LIMIT_STOMP_TRANSACTIONS, &second, 0);
 }
 
-static void test_lowered_limit_of_the_metadata_is_named_with_its_remedy(void **state)
+TEST(test_lowered_limit_of_the_metadata_is_named_with_its_remedy)
 {
-    (void)state;
     for (unsigned i = 0; i < HOSTS * CORES; i++)
         limit_override(cluster.cores[i / CORES][i % CORES]->env, LIMIT_QUEUES, 1);
     call(cluster.cores[2][1], "putQueue", "{\"queue\": \"a\"}");
@@ -407,23 +395,4 @@ static void test_lowered_limit_of_the_metadata_is_named_with_its_remedy(void **s
     const char *detail = text_of(call(cluster.cores[2][1], "putQueue", "{\"queue\": \"b\"}"), "detail");
     assert_non_null(
         strstr(detail, "the limit queues is reached (1 queues per cluster); delete unused queues"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_every_core_lists_each_host_once),
-        TEST(test_partitions_name_hosts_and_have_their_cores_as_a_detail),
-        TEST(test_metrics_of_any_core_describe_the_host),
-        TEST(test_fullest_table_of_any_core_is_listed_and_alerted_until_it_shrinks),
-        TEST(test_lowered_limit_of_the_metadata_is_named_with_its_remedy),
-        TEST(test_commands_reach_all_cores_of_a_host),
-        TEST(test_core_that_starts_late_obeys_earlier_commands),
-        TEST(test_host_that_is_down_is_one_problem_and_one_alert),
-        TEST(test_stuck_core_is_reported_and_keeps_its_counters),
-        TEST(test_counters_do_not_decrease_when_surplus_cores_stop),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

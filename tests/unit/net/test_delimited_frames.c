@@ -3,12 +3,10 @@
  * reader. */
 #include "node/net/frame_reader.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LINE_MAX_BYTES = 1024 * 1024 };
 
@@ -105,7 +103,12 @@ static int feed_letters(struct fixture *f, size_t count, size_t read_size)
     return rv;
 }
 
-static void test_reader_yields_same_frames_wherever_input_is_split(void **state)
+#define TEST_BOTH_READERS(name)                                                                              \
+    TEST_CASE(#name " (pooled)", name, set_up_pooled, tear_down, NULL);                                      \
+    TEST_CASE(#name " (dedicated)", name, set_up_dedicated, tear_down, NULL);                                \
+    TEST_FUNCTION(name)
+
+TEST_BOTH_READERS(test_reader_yields_same_frames_wherever_input_is_split)
 {
     struct fixture *f = *state;
     static const char stream[] = "PING\r\n\r\nlone\rCR\r\nPUB 5\r\na\r\nbcPONG\r\n";
@@ -117,7 +120,7 @@ static void test_reader_yields_same_frames_wherever_input_is_split(void **state)
     assert_int_equal(f->pool.held_bytes, 0);
 }
 
-static void test_reading_longest_line_in_small_pieces_takes_linear_time(void **state)
+TEST_BOTH_READERS(test_reading_longest_line_in_small_pieces_takes_linear_time)
 {
     struct fixture *f = *state;
     assert_int_equal(feed_letters(f, LINE_MAX_BYTES - 2, 16), 0);
@@ -127,7 +130,7 @@ static void test_reading_longest_line_in_small_pieces_takes_linear_time(void **s
     assert_in_range(f->copied_bytes, 1, 2 * LINE_MAX_BYTES);
 }
 
-static void test_unterminated_line_is_rejected_at_limit(void **state)
+TEST_BOTH_READERS(test_unterminated_line_is_rejected_at_limit)
 {
     struct fixture *f = *state;
     assert_int_equal(feed_letters(f, LINE_MAX_BYTES - 1, 1000), 0);
@@ -135,7 +138,7 @@ static void test_unterminated_line_is_rejected_at_limit(void **state)
     assert_int_equal(feed(f, "x", 1), ERR_TOO_LARGE);
 }
 
-static void test_terminated_line_beyond_limit_is_rejected(void **state)
+TEST_BOTH_READERS(test_terminated_line_beyond_limit_is_rejected)
 {
     struct fixture *f = *state;
     f->reader.max_frame_size = 6;
@@ -143,26 +146,9 @@ static void test_terminated_line_beyond_limit_is_rejected(void **state)
     assert_string_equal(f->frames, "PING\r\n|");
 }
 
-static void test_oversized_payload_is_rejected_before_allocation(void **state)
+TEST_BOTH_READERS(test_oversized_payload_is_rejected_before_allocation)
 {
     struct fixture *f = *state;
     assert_int_equal(feed(f, "PUB 1000000000\r\n", 100), ERR_TOO_LARGE);
     assert_true(frame_reader_held(&f->reader) < LINE_MAX_BYTES);
-}
-
-int main(void)
-{
-#define TEST(name)                                                                                           \
-    {#name " (pooled)", name, set_up_pooled, tear_down, NULL},                                               \
-    {                                                                                                        \
-#name " (dedicated)", name, set_up_dedicated, tear_down, NULL                                        \
-    }
-    const struct CMUnitTest tests[] = {
-        TEST(test_reader_yields_same_frames_wherever_input_is_split),
-        TEST(test_reading_longest_line_in_small_pieces_takes_linear_time),
-        TEST(test_unterminated_line_is_rejected_at_limit),
-        TEST(test_terminated_line_beyond_limit_is_rejected),
-        TEST(test_oversized_payload_is_rejected_before_allocation),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

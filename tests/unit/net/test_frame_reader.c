@@ -6,11 +6,9 @@
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MAX_HEADER = 1024 * 1024, FRAMES = 60, MIB = 1024 * 1024 };
 
@@ -120,9 +118,27 @@ static void stream_finish(struct stream *s)
     bytes_close(&s->bytes);
 }
 
-static void test_reader_yields_all_frames_when_fed_byte_by_byte(void **state)
+static int use_no_pool(void **)
 {
-    (void)state;
+    is_pooled = false;
+    return 0;
+}
+
+static int use_pool(void **)
+{
+    is_pooled = true;
+    return 0;
+}
+
+TEST_FIXTURE(use_pool, NULL);
+
+#define TEST_BOTH_READERS(name)                                                                              \
+    TEST_CASE(#name " (pooled)", name, use_pool, NULL, NULL);                                                \
+    TEST_CASE(#name " (dedicated)", name, use_no_pool, NULL, NULL);                                          \
+    TEST_FUNCTION(name)
+
+TEST_BOTH_READERS(test_reader_yields_all_frames_when_fed_byte_by_byte)
+{
     struct fixture f;
     struct stream s;
     struct prng prng;
@@ -140,9 +156,8 @@ static void test_reader_yields_all_frames_when_fed_byte_by_byte(void **state)
 
 /* Several connections share one pool. They read chunks of random size, and sometimes pause before all
  * buffered frames are consumed. */
-static void test_payloads_stay_intact_when_streams_are_split_at_random(void **state)
+TEST_BOTH_READERS(test_payloads_stay_intact_when_streams_are_split_at_random)
 {
-    (void)state;
     enum { STREAMS = 4 };
     static const size_t payloads[STREAMS] = {100, 20000, 200000, 3 * MIB};
     struct read_pool pool;
@@ -174,9 +189,8 @@ static void test_payloads_stay_intact_when_streams_are_split_at_random(void **st
     read_pool_close(&pool);
 }
 
-static void test_large_frame_is_contiguous(void **state)
+TEST_BOTH_READERS(test_large_frame_is_contiguous)
 {
-    (void)state;
     struct fixture f;
     struct bytes bytes;
     struct frame frame;
@@ -201,9 +215,8 @@ static void test_large_frame_is_contiguous(void **state)
 
 /* The bytes of a frame's first read must be copied to the frame's own buffer, so a short first read saves
  * copying. */
-static void test_reader_limits_size_of_next_read_after_large_frame(void **state)
+TEST_BOTH_READERS(test_reader_limits_size_of_next_read_after_large_frame)
 {
-    (void)state;
     enum { FRAME_BYTES = 256 * 1024, SHORT_READ_BYTES = 8 * 1024 };
     struct fixture f;
     struct frame frame;
@@ -232,9 +245,8 @@ static void test_reader_limits_size_of_next_read_after_large_frame(void **state)
     fixture_close(&f);
 }
 
-static void test_pooled_reader_does_not_allocate_frame_before_data_arrives(void **state)
+TEST(test_pooled_reader_does_not_allocate_frame_before_data_arrives)
 {
-    (void)state;
     struct fixture f;
     struct frame frame;
     unsigned char head[FRAME_HEAD_SIZE + 1] = {0};
@@ -250,9 +262,8 @@ static void test_pooled_reader_does_not_allocate_frame_before_data_arrives(void 
 
 /* The log's cache may keep a batch for a long time. A small payload is copied so that it does not keep a
  * whole read buffer alive. */
-static void test_pooled_reader_copies_small_payload(void **state)
+TEST(test_pooled_reader_copies_small_payload)
 {
-    (void)state;
     struct fixture f;
     struct bytes bytes;
     struct frame frame;
@@ -269,9 +280,8 @@ static void test_pooled_reader_copies_small_payload(void **state)
     fixture_close(&f);
 }
 
-static void test_dedicated_reader_returns_small_payload_without_copy(void **state)
+TEST_WITH(test_dedicated_reader_returns_small_payload_without_copy, use_no_pool, NULL)
 {
-    (void)state;
     struct fixture f;
     struct bytes bytes;
     struct frame frame;
@@ -286,9 +296,8 @@ static void test_dedicated_reader_returns_small_payload_without_copy(void **stat
     fixture_close(&f);
 }
 
-static void test_dedicated_reader_allocates_large_frame_once(void **state)
+TEST_WITH(test_dedicated_reader_allocates_large_frame_once, use_no_pool, NULL)
 {
-    (void)state;
     struct fixture f;
     unsigned char head[FRAME_HEAD_SIZE];
     fixture_init(&f);
@@ -314,9 +323,8 @@ static int first_result(const void *data, size_t size)
     return rv;
 }
 
-static void test_invalid_length_is_rejected_before_allocation(void **state)
+TEST_BOTH_READERS(test_invalid_length_is_rejected_before_allocation)
 {
-    (void)state;
     unsigned char head[FRAME_HEAD_SIZE];
     frame_head_encode(head, FRAME_PRODUCE, 0, 1, 0, (size_t)1 << 30);
     assert_int_equal(first_result(head, sizeof(head)), ERR_TOO_LARGE);
@@ -329,9 +337,8 @@ static void test_invalid_length_is_rejected_before_allocation(void **state)
     assert_int_equal(first_result(head, sizeof(head)), ERR_PROTOCOL);
 }
 
-static void test_first_bytes_identify_other_protocol(void **state)
+TEST_BOTH_READERS(test_first_bytes_identify_other_protocol)
 {
-    (void)state;
     struct fixture f;
     fixture_init(&f);
     feed(&f.input, (const unsigned char *)"GET", 3);
@@ -342,9 +349,8 @@ static void test_first_bytes_identify_other_protocol(void **state)
     fixture_close(&f);
 }
 
-static void test_reader_stays_within_limits_on_corrupt_input(void **state)
+TEST_BOTH_READERS(test_reader_stays_within_limits_on_corrupt_input)
 {
-    (void)state;
     struct prng prng;
     prng_init(&prng, seed);
     for (int round = 0; round < 2000; round++) {
@@ -371,39 +377,8 @@ static void test_reader_stays_within_limits_on_corrupt_input(void **state)
     }
 }
 
-static int use_pool(void **state)
-{
-    (void)state;
-    is_pooled = true;
-    return 0;
-}
-
-static int use_no_pool(void **state)
-{
-    (void)state;
-    is_pooled = false;
-    return 0;
-}
-
-int main(void)
+int main(int argc, char **argv)
 {
     seed = unit_seed();
-    const struct CMUnitTest common[] = {
-        cmocka_unit_test(test_reader_yields_all_frames_when_fed_byte_by_byte),
-        cmocka_unit_test(test_payloads_stay_intact_when_streams_are_split_at_random),
-        cmocka_unit_test(test_large_frame_is_contiguous),
-        cmocka_unit_test(test_reader_limits_size_of_next_read_after_large_frame),
-        cmocka_unit_test(test_invalid_length_is_rejected_before_allocation),
-        cmocka_unit_test(test_first_bytes_identify_other_protocol),
-        cmocka_unit_test(test_reader_stays_within_limits_on_corrupt_input),
-    };
-    const struct CMUnitTest specific[] = {
-        cmocka_unit_test_setup(test_pooled_reader_does_not_allocate_frame_before_data_arrives, use_pool),
-        cmocka_unit_test_setup(test_pooled_reader_copies_small_payload, use_pool),
-        cmocka_unit_test_setup(test_dedicated_reader_returns_small_payload_without_copy, use_no_pool),
-        cmocka_unit_test_setup(test_dedicated_reader_allocates_large_frame_once, use_no_pool),
-    };
-    return cmocka_run_group_tests_name("pooled", common, use_pool, NULL) +
-           cmocka_run_group_tests_name("dedicated", common, use_no_pool, NULL) +
-           cmocka_run_group_tests(specific, NULL, NULL);
+    return test_main(argc, argv);
 }

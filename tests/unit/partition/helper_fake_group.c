@@ -12,12 +12,10 @@
 #include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
 #include <assert.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The faked functions reach the test's state by casting their opaque arguments. A consensus, cluster or
  * journal pointer is really the fixture, and a raft_group or log pointer is really a fake_group. */

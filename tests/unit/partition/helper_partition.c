@@ -2,13 +2,11 @@
 #include "tests/unit/partition/helper_partition.h"
 #include "node/partition/producers/chain.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- the fixture ---- */
 

@@ -2,10 +2,8 @@
 #include "node/partition/internal.h"
 #include "node/partition/producers/chain.h"
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { OWNER = 3, OTHER = 5 };
 
@@ -34,7 +32,9 @@ static void propose_expiry(struct fixture *f)
     producers_expire_idle(f->partition);
 }
 
-static void test_name_check_survives_snapshot_and_expires_with_its_chain(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_name_check_survives_snapshot_and_expires_with_its_chain)
 {
     struct fixture *f = *state;
     assert_write(f, OWNER, -1, 0, 0);
@@ -47,7 +47,7 @@ static void test_name_check_survives_snapshot_and_expires_with_its_chain(void **
     assert_write(f, OTHER, -1, 0, 2);
 }
 
-static void test_batch_behind_pending_expiry_keeps_name_check(void **state)
+TEST(test_batch_behind_pending_expiry_keeps_name_check)
 {
     struct fixture *f = *state;
     assert_write(f, OWNER, -1, 0, 0);
@@ -56,7 +56,7 @@ static void test_batch_behind_pending_expiry_keeps_name_check(void **state)
     assert_write(f, OTHER, 1, ERR_FENCED_PRODUCER, -1);
 }
 
-static void test_name_check_reserves_nothing_if_election_loses_its_batch(void **state)
+TEST(test_name_check_reserves_nothing_if_election_loses_its_batch)
 {
     struct fixture *f = *state;
     struct produce lost;
@@ -76,7 +76,7 @@ static int reject_batch(void *data, uint64_t group_id, enum batch_purpose effect
     return error_set_code(error, ERR_TOO_LARGE);
 }
 
-static void test_batch_is_not_stored_under_the_ticket_of_a_rejected_one(void **state)
+TEST(test_batch_is_not_stored_under_the_ticket_of_a_rejected_one)
 {
     struct fixture *f = *state;
     struct produce rejected;
@@ -93,7 +93,7 @@ static void test_batch_is_not_stored_under_the_ticket_of_a_rejected_one(void **s
                      1);
 }
 
-static void test_chain_lasts_for_a_dedup_window_above_the_producer_expiry(void **state)
+TEST(test_chain_lasts_for_a_dedup_window_above_the_producer_expiry)
 {
     struct fixture *f = *state;
     f->partition->config.dedup_window_ms = 2 * (int64_t)f->broker->options.producer_expiry_ms;
@@ -104,21 +104,4 @@ static void test_chain_lasts_for_a_dedup_window_above_the_producer_expiry(void *
     propose_expiry(f);
     commit_all(f);
     assert_int_equal(producer_table_count(f->partition->producers), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_name_check_survives_snapshot_and_expires_with_its_chain,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_batch_behind_pending_expiry_keeps_name_check, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_name_check_reserves_nothing_if_election_loses_its_batch,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_batch_is_not_stored_under_the_ticket_of_a_rejected_one,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_chain_lasts_for_a_dedup_window_above_the_producer_expiry,
-                                        fixture_setup, fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,10 +3,8 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_fake_env.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MIB = 1024 * 1024, SHARE = 16 * MIB, JOBS = 40 };
 
@@ -35,9 +33,8 @@ static void on_expanded(struct decode_job *job)
     e->position = ++*e->finished;
 }
 
-static void test_large_jobs_take_turns_without_delaying_small_ones(void **state)
+TEST(test_large_jobs_take_turns_without_delaying_small_ones)
 {
-    (void)state;
     struct fake_env env;
     struct expansion jobs[JOBS];
     unsigned finished = 0;
@@ -58,9 +55,8 @@ static void test_large_jobs_take_turns_without_delaying_small_ones(void **state)
     fake_env_close(&env);
 }
 
-static void test_reading_job_takes_a_place_only_when_its_data_expands(void **state)
+TEST(test_reading_job_takes_a_place_only_when_its_data_expands)
 {
-    (void)state;
     struct fake_env env;
     unsigned finished = 0;
     const size_t sizes[] = {MIB, 60 * MIB};
@@ -83,9 +79,8 @@ static void continue_once(struct decode_job *job)
     assert_int_equal(*e->finished, 0);
 }
 
-static void test_continued_large_job_keeps_its_turn(void **state)
+TEST(test_continued_large_job_keeps_its_turn)
 {
-    (void)state;
     struct fake_env env;
     struct expansion jobs[3];
     unsigned finished = 0;
@@ -101,9 +96,8 @@ static void test_continued_large_job_keeps_its_turn(void **state)
     fake_env_close(&env);
 }
 
-static void test_jobs_of_one_owner_do_not_delay_another(void **state)
+TEST(test_jobs_of_one_owner_do_not_delay_another)
 {
-    (void)state;
     for (size_t bytes = MIB; bytes <= 60 * MIB; bytes *= 60) {
         struct fake_env env;
         struct expansion jobs[JOBS];
@@ -122,9 +116,8 @@ static void test_jobs_of_one_owner_do_not_delay_another(void **state)
     }
 }
 
-static void test_large_job_waits_for_one_job_of_each_other_owner(void **state)
+TEST(test_large_job_waits_for_one_job_of_each_other_owner)
 {
-    (void)state;
     for (uint32_t owners = 1; owners <= 3; owners++) {
         struct fake_env env;
         struct expansion jobs[JOBS];
@@ -150,9 +143,8 @@ static void continue_until_bystander_ends(struct decode_job *job)
         decode_job_continue(job, expand, continue_until_bystander_ends);
 }
 
-static void test_large_job_ends_while_another_owner_keeps_the_large_place(void **state)
+TEST(test_large_job_ends_while_another_owner_keeps_the_large_place)
 {
-    (void)state;
     struct fake_env env;
     struct expansion jobs[3];
     unsigned finished = 0;
@@ -168,9 +160,8 @@ static void test_large_job_ends_while_another_owner_keeps_the_large_place(void *
     fake_env_close(&env);
 }
 
-static void test_stopped_job_never_runs(void **state)
+TEST(test_stopped_job_never_runs)
 {
-    (void)state;
     struct fake_env env;
     struct expansion jobs[JOBS];
     unsigned finished = 0;
@@ -196,9 +187,8 @@ static void run_all_but_first(struct fake_env *env)
     env->jobs[env->job_count++] = first;
 }
 
-static void test_stop_of_a_job_lets_the_next_take_the_reserved_place(void **state)
+TEST(test_stop_of_a_job_lets_the_next_take_the_reserved_place)
 {
-    (void)state;
     struct fake_env env;
     struct expansion jobs[3];
     unsigned finished = 0;
@@ -217,19 +207,4 @@ static void test_stop_of_a_job_lets_the_next_take_the_reserved_place(void **stat
     assert_int_equal(jobs[2].position, 2);
     fake_env_run(&env);
     fake_env_close(&env);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_large_jobs_take_turns_without_delaying_small_ones),
-        cmocka_unit_test(test_reading_job_takes_a_place_only_when_its_data_expands),
-        cmocka_unit_test(test_large_job_ends_while_another_owner_keeps_the_large_place),
-        cmocka_unit_test(test_stopped_job_never_runs),
-        cmocka_unit_test(test_stop_of_a_job_lets_the_next_take_the_reserved_place),
-        cmocka_unit_test(test_continued_large_job_keeps_its_turn),
-        cmocka_unit_test(test_jobs_of_one_owner_do_not_delay_another),
-        cmocka_unit_test(test_large_job_waits_for_one_job_of_each_other_owner),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,10 @@
 /* Tests fetching from a partition. */
 #include "tests/unit/partition/helper_partition.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MAX_BYTES = 1 << 20 };
 
@@ -57,7 +55,9 @@ static void append_uncommitted(struct fixture *f, struct produce *p, int32_t cou
 
 /* ---- offsets and sizes ---- */
 
-static void test_fetch_starts_at_batch_containing_offset(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_fetch_starts_at_batch_containing_offset)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 3; i++)
@@ -78,7 +78,7 @@ static void test_fetch_starts_at_batch_containing_offset(void **state)
     assert_fetched(&t, 1, 10);
 }
 
-static void test_fetch_below_start_offset_is_out_of_range(void **state)
+TEST(test_fetch_below_start_offset_is_out_of_range)
 {
     struct fixture *f = *state;
     append_committed(f, 10);
@@ -95,7 +95,7 @@ static void test_fetch_below_start_offset_is_out_of_range(void **state)
 
 /* A deposed leader may still consider itself the leader while it lacks records that its successor has
  * committed. */
-static void test_fetch_beyond_end_is_rejected_only_after_leadership_check(void **state)
+TEST(test_fetch_beyond_end_is_rejected_only_after_leadership_check)
 {
     struct fixture *f = *state;
     append_committed(f, 20);
@@ -112,7 +112,7 @@ static void test_fetch_beyond_end_is_rejected_only_after_leadership_check(void *
     assert_int_equal(t.req.readable_end, 20);
 }
 
-static void test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check(void **state)
+TEST(test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check)
 {
     struct fixture *f = *state;
     struct fetch t = {0};
@@ -122,7 +122,7 @@ static void test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_ch
     assert_fetched(&t, 0, 5);
 }
 
-static void test_cancel_or_stop_fails_fetch_that_awaits_leadership_check(void **state)
+TEST(test_cancel_or_stop_fails_fetch_that_awaits_leadership_check)
 {
     struct fixture *f = *state;
     struct fetch t = {0};
@@ -139,7 +139,7 @@ static void test_cancel_or_stop_fails_fetch_that_awaits_leadership_check(void **
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
 
-static void test_uncommitted_records_are_not_served(void **state)
+TEST(test_uncommitted_records_are_not_served)
 {
     struct fixture *f = *state;
     append_committed(f, 10);
@@ -158,7 +158,7 @@ static void test_uncommitted_records_are_not_served(void **state)
     commit_all(f);
 }
 
-static void test_fetch_of_many_batches_stops_at_slice_limit(void **state)
+TEST(test_fetch_of_many_batches_stops_at_slice_limit)
 {
     struct fixture *f = *state;
     for (int i = 0; i < LOG_READ_MAX_SLICES + 1; i++)
@@ -198,7 +198,7 @@ static void assert_notified(const struct watch *t, int status)
 
 /* ---- cancellation ---- */
 
-static void test_canceled_fetch_releases_its_buffers(void **state)
+TEST(test_canceled_fetch_releases_its_buffers)
 {
     struct fixture *f = *state;
     struct fetch t = {0};
@@ -222,7 +222,7 @@ static void test_canceled_fetch_releases_its_buffers(void **state)
 
 /* ---- reads from the disk ---- */
 
-static void test_fetch_returns_batch_when_read_is_asynchronous(void **state)
+TEST(test_fetch_returns_batch_when_read_is_asynchronous)
 {
     struct fixture *f = *state;
     f->group->async_reads = true;
@@ -232,7 +232,7 @@ static void test_fetch_returns_batch_when_read_is_asynchronous(void **state)
     assert_fetched(&t, 1, 10);
 }
 
-static void test_fetch_of_corrupt_data_returns_replica_failed(void **state)
+TEST(test_fetch_of_corrupt_data_returns_replica_failed)
 {
     struct fixture *f = *state;
     append_committed(f, 1);
@@ -245,7 +245,7 @@ static void test_fetch_of_corrupt_data_returns_replica_failed(void **state)
 
 /* ---- leadership ---- */
 
-static void test_fetch_on_follower_returns_not_leader(void **state)
+TEST(test_fetch_on_follower_returns_not_leader)
 {
     struct fixture *f = *state;
     append_committed(f, 1);
@@ -255,7 +255,7 @@ static void test_fetch_on_follower_returns_not_leader(void **state)
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
 
-static void test_stop_fails_watchers_and_pending_fetches(void **state)
+TEST(test_stop_fails_watchers_and_pending_fetches)
 {
     struct fixture *f = *state;
     struct watch waiting;
@@ -285,7 +285,7 @@ static void make_busy(struct fixture *f)
     f->group->is_cold = true;
 }
 
-static void test_fetch_from_disk_waits_for_the_throttle(void **state)
+TEST(test_fetch_from_disk_waits_for_the_throttle)
 {
     struct fixture *f = *state;
     struct fetch old;
@@ -301,7 +301,7 @@ static void test_fetch_from_disk_waits_for_the_throttle(void **state)
     assert_int_equal(f->throttle.wait_ns.count, 1);
 }
 
-static void test_fetch_from_memory_is_not_throttled(void **state)
+TEST(test_fetch_from_memory_is_not_throttled)
 {
     struct fixture *f = *state;
     struct fetch t = {0};
@@ -326,7 +326,7 @@ static size_t memory_for_one_batch(struct fetch_req *req, size_t wanted)
 
 /* Thousands of fetches may wait for the throttle, so the available memory must be checked when the read
  * starts and not when the request arrives. */
-static void test_fetch_from_disk_is_limited_by_available_memory(void **state)
+TEST(test_fetch_from_disk_is_limited_by_available_memory)
 {
     struct fixture *f = *state;
     struct fetch t = {0};
@@ -340,7 +340,7 @@ static void test_fetch_from_disk_is_limited_by_available_memory(void **state)
     assert_fetched(&t, 1, 1);
 }
 
-static void test_throttled_fetch_fails_on_cancel_or_stop(void **state)
+TEST(test_throttled_fetch_fails_on_cancel_or_stop)
 {
     struct fixture *f = *state;
     struct fetch canceled, stopped;
@@ -357,29 +357,4 @@ static void test_throttled_fetch_fails_on_cancel_or_stop(void **state)
     fixture_run(f);
     assert_failed_with(&stopped, ERR_NOT_LEADER);
     assert_int_equal(f->cluster.stopped, 1);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_fetch_starts_at_batch_containing_offset),
-        TEST(test_fetch_below_start_offset_is_out_of_range),
-        TEST(test_fetch_beyond_end_is_rejected_only_after_leadership_check),
-        TEST(test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check),
-        TEST(test_cancel_or_stop_fails_fetch_that_awaits_leadership_check),
-        TEST(test_uncommitted_records_are_not_served),
-        TEST(test_fetch_of_many_batches_stops_at_slice_limit),
-        TEST(test_canceled_fetch_releases_its_buffers),
-        TEST(test_fetch_returns_batch_when_read_is_asynchronous),
-        TEST(test_fetch_of_corrupt_data_returns_replica_failed),
-        TEST(test_fetch_on_follower_returns_not_leader),
-        TEST(test_stop_fails_watchers_and_pending_fetches),
-        TEST(test_fetch_from_disk_waits_for_the_throttle),
-        TEST(test_fetch_from_memory_is_not_throttled),
-        TEST(test_fetch_from_disk_is_limited_by_available_memory),
-        TEST(test_throttled_fetch_fails_on_cancel_or_stop),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,14 +3,14 @@
 #include "node/base/prng.h"
 #include "tests/unit/partition/helper_partition.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_retry_of_committed_batch_gets_original_offset(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_retry_of_committed_batch_gets_original_offset)
 {
     struct fixture *f = *state;
     append_committed(f, 100);
@@ -31,7 +31,7 @@ static void test_retry_of_committed_batch_gets_original_offset(void **state)
     assert_int_equal(f->group->count, batches);
 }
 
-static void test_retry_of_in_flight_batch_waits_for_original(void **state)
+TEST(test_retry_of_in_flight_batch_waits_for_original)
 {
     struct fixture *f = *state;
     struct batch_spec spec = idempotent_batch(0, 5);
@@ -62,7 +62,7 @@ static void test_retry_of_in_flight_batch_waits_for_original(void **state)
     assert_true(all.req.duplicate);
 }
 
-static void test_batch_with_sequence_gap_or_old_epoch_is_rejected(void **state)
+TEST(test_batch_with_sequence_gap_or_old_epoch_is_rejected)
 {
     struct fixture *f = *state;
     struct produce p, q, newer;
@@ -83,7 +83,7 @@ static void test_batch_with_sequence_gap_or_old_epoch_is_rejected(void **state)
     commit_all(f);
 }
 
-static void test_produce_returns_outcome_unknown_when_leadership_is_lost(void **state)
+TEST(test_produce_returns_outcome_unknown_when_leadership_is_lost)
 {
     struct fixture *f = *state;
     struct produce first, repeat, waiting_leader;
@@ -115,7 +115,7 @@ static void test_produce_returns_outcome_unknown_when_leadership_is_lost(void **
 
 /* ---- snapshots ---- */
 
-static void test_snapshot_restore_keeps_producer_state(void **state)
+TEST(test_snapshot_restore_keeps_producer_state)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -143,7 +143,7 @@ static void test_snapshot_restore_keeps_producer_state(void **state)
     assert_response(&p, 0, 35);
 }
 
-static void test_malformed_snapshot_is_rejected(void **state)
+TEST(test_malformed_snapshot_is_rejected)
 {
     struct fixture *f = *state;
     assert_int_equal(f->group->callbacks->restore(f->group->data, "\x0a\xff\xff\xff", 4, 0), ERR_CORRUPT);
@@ -153,7 +153,7 @@ static void test_malformed_snapshot_is_rejected(void **state)
 
 /* In a node, a checksum catches the flipped bit first. Here, a flipped tag can look like a later version's
  * field. */
-static void test_snapshot_with_flipped_bit_does_not_crash(void **state)
+TEST(test_snapshot_with_flipped_bit_does_not_crash)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -245,7 +245,7 @@ static void check_log(const struct fixture *f, const struct sender *senders)
                 assert_true(next[id] >= senders[id].sequences[i] + senders[id].counts[i]);
 }
 
-static void test_random_retries_store_each_record_once(void **state)
+TEST(test_random_retries_store_each_record_once)
 {
     struct fixture *f = *state;
     struct prng random;
@@ -276,21 +276,4 @@ static void test_random_retries_store_each_record_once(void **state)
     fake_group_lose(f->group, 2, 0);
     fixture_run(f);
     free(senders);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_retry_of_committed_batch_gets_original_offset),
-        TEST(test_retry_of_in_flight_batch_waits_for_original),
-        TEST(test_batch_with_sequence_gap_or_old_epoch_is_rejected),
-        TEST(test_produce_returns_outcome_unknown_when_leadership_is_lost),
-        TEST(test_snapshot_restore_keeps_producer_state),
-        TEST(test_malformed_snapshot_is_rejected),
-        TEST(test_snapshot_with_flipped_bit_does_not_crash),
-        TEST(test_random_retries_store_each_record_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

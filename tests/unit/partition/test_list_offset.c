@@ -1,10 +1,7 @@
 /* Tests ListOffsets lookups of the start offset, the end offset and timestamps. */
 #include "tests/unit/partition/helper_partition.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct listing {
     struct list_offset_req req;
@@ -44,7 +41,9 @@ static void append_at(struct fixture *f, int64_t timestamp_ms)
     assert_int_equal(p.status, 0);
 }
 
-static void test_end_offset_is_returned_after_leadership_check(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_end_offset_is_returned_after_leadership_check)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
@@ -63,7 +62,7 @@ static void test_end_offset_is_returned_after_leadership_check(void **state)
     commit_all(f);
 }
 
-static void test_start_offset_lookup_returns_log_start(void **state)
+TEST(test_start_offset_lookup_returns_log_start)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
@@ -74,7 +73,7 @@ static void test_start_offset_lookup_returns_log_start(void **state)
     assert_found(&t, 5, -1);
 }
 
-static void test_timestamp_lookup_returns_first_matching_record(void **state)
+TEST(test_timestamp_lookup_returns_first_matching_record)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -91,7 +90,7 @@ static void test_timestamp_lookup_returns_first_matching_record(void **state)
 }
 
 /* The deleted record is still in the log, and has a higher timestamp than the records after it. */
-static void test_deleted_records_are_not_found(void **state)
+TEST(test_deleted_records_are_not_found)
 {
     struct fixture *f = *state;
     append_at(f, 3000);
@@ -111,7 +110,7 @@ static void test_deleted_records_are_not_found(void **state)
     commit_all(f);
 }
 
-static void test_timestamp_lookup_confirms_leadership_before_reporting_no_match(void **state)
+TEST(test_timestamp_lookup_confirms_leadership_before_reporting_no_match)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -128,7 +127,7 @@ static void test_timestamp_lookup_confirms_leadership_before_reporting_no_match(
     assert_int_equal(t.status, ERR_NOT_LEADER);
 }
 
-static void test_uncommitted_records_are_not_found(void **state)
+TEST(test_uncommitted_records_are_not_found)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -141,7 +140,7 @@ static void test_uncommitted_records_are_not_found(void **state)
     commit_all(f);
 }
 
-static void test_lookup_is_rejected_for_invalid_timestamp_or_on_follower(void **state)
+TEST(test_lookup_is_rejected_for_invalid_timestamp_or_on_follower)
 {
     struct fixture *f = *state;
     struct listing t;
@@ -152,7 +151,7 @@ static void test_lookup_is_rejected_for_invalid_timestamp_or_on_follower(void **
     assert_int_equal(t.status, ERR_NOT_LEADER);
 }
 
-static void test_stop_fails_pending_lookups(void **state)
+TEST(test_stop_fails_pending_lookups)
 {
     struct fixture *f = *state;
     append_committed(f, 1);
@@ -179,7 +178,7 @@ static void search_all(struct fixture *f, struct listing lists[LISTS])
     }
 }
 
-static void test_concurrent_timestamp_searches_are_limited(void **state)
+TEST(test_concurrent_timestamp_searches_are_limited)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -191,7 +190,7 @@ static void test_concurrent_timestamp_searches_are_limited(void **state)
         assert_found(&lists[i], 0, 1000);
 }
 
-static void test_stop_fails_queued_searches(void **state)
+TEST(test_stop_fails_queued_searches)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -203,23 +202,4 @@ static void test_stop_fails_queued_searches(void **state)
         assert_int_equal(lists[i].responses, 1);
         assert_int_equal(lists[i].status, ERR_NOT_LEADER);
     }
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_end_offset_is_returned_after_leadership_check),
-        TEST(test_start_offset_lookup_returns_log_start),
-        TEST(test_timestamp_lookup_confirms_leadership_before_reporting_no_match),
-        TEST(test_timestamp_lookup_returns_first_matching_record),
-        TEST(test_deleted_records_are_not_found),
-        TEST(test_uncommitted_records_are_not_found),
-        TEST(test_lookup_is_rejected_for_invalid_timestamp_or_on_follower),
-        TEST(test_stop_fails_pending_lookups),
-        TEST(test_concurrent_timestamp_searches_are_limited),
-        TEST(test_stop_fails_queued_searches),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

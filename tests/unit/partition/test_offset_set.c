@@ -2,11 +2,9 @@
 #include "node/partition/removal/removal_state.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { OFFSETS = 6000 };
 
@@ -24,12 +22,11 @@ static void assert_matches(const struct offset_set *s, const bool model[OFFSETS]
     assert_int_equal(offset_set_count(s, first, end), between);
 }
 
-static void test_random_changes_match_the_model(void **state)
+TEST(test_random_changes_match_the_model)
 {
     static bool model[OFFSETS];
     struct removal_state s = {0}, restored = {0};
     unsigned seed = (unsigned)unit_seed();
-    (void)state;
     for (unsigned step = 1; step <= 20000; step++) {
         int64_t first = rand_r(&seed) % OFFSETS, end = first + rand_r(&seed) % (step % 500 == 0 ? 2000 : 3);
         bool adds = rand_r(&seed) % 2 == 0;
@@ -58,14 +55,13 @@ static void count_added(void *count, struct offset_run run)
     *(int64_t *)count += run.end - run.first;
 }
 
-static void test_large_removal_has_its_mark_in_the_last_entry(void **state)
+TEST(test_large_removal_has_its_mark_in_the_last_entry)
 {
     enum { RUNS = 20000 };
     const struct removal_mark mark = {1, {7}};
     struct offset_set staged = {0};
     struct removal_state s = {0};
     int64_t added = 0, entries = 0;
-    (void)state;
     offset_set_add(&s.removed, 1, 4);
     for (int64_t i = 0; i < RUNS; i++)
         offset_set_add(&staged, 3 * i, 3 * i + 2);
@@ -97,11 +93,10 @@ static void apply_silent(struct removal_state *s, int64_t offset, bool replaces)
     offset_set_clear(&runs);
 }
 
-static void test_silent_offsets_survive_a_snapshot_until_they_are_replaced(void **state)
+TEST(test_silent_offsets_survive_a_snapshot_until_they_are_replaced)
 {
     struct removal_state s = {0};
     struct bytes snapshot = {0};
-    (void)state;
     apply_silent(&s, 7, false);
     apply_silent(&s, 0, false);
     removal_state_encode(&s, &snapshot);
@@ -113,24 +108,22 @@ static void test_silent_offsets_survive_a_snapshot_until_they_are_replaced(void 
     removal_state_clear(&s);
 }
 
-static void test_malformed_entries_are_rejected(void **state)
+TEST(test_malformed_entries_are_rejected)
 {
     static const unsigned char negative[] = {3, 0, 0, 1, 2}, truncated[] = {3, 0, 0, 2},
                                long_mark[] = {3, 0, 8, 1};
     struct removal_state s = {0};
-    (void)state;
     assert_int_equal(removal_state_apply(&s, negative, sizeof negative, 0, NULL, NULL), ERR_CORRUPT);
     assert_int_equal(removal_state_apply(&s, truncated, sizeof truncated, 0, NULL, NULL), ERR_CORRUPT);
     assert_int_equal(removal_state_apply(&s, long_mark, sizeof long_mark, 0, NULL, NULL), ERR_CORRUPT);
     assert_int_equal(s.removed.runs, 0);
 }
 
-static void test_scattered_runs_take_a_byte_each_and_give_their_difference(void **state)
+TEST(test_scattered_runs_take_a_byte_each_and_give_their_difference)
 {
     struct offset_set s = {0}, difference = {0};
     struct bytes encoded = {0};
     struct reader r;
-    (void)state;
     for (int64_t i = 0; i < OFFSETS; i++)
         offset_set_add(&s, i * 7919 % OFFSETS * 3, i * 7919 % OFFSETS * 3 + 1);
     offset_set_encode(&s, &encoded);
@@ -144,16 +137,4 @@ static void test_scattered_runs_take_a_byte_each_and_give_their_difference(void 
     bytes_close(&encoded);
     offset_set_clear(&difference);
     offset_set_clear(&s);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_changes_match_the_model),
-        cmocka_unit_test(test_large_removal_has_its_mark_in_the_last_entry),
-        cmocka_unit_test(test_silent_offsets_survive_a_snapshot_until_they_are_replaced),
-        cmocka_unit_test(test_malformed_entries_are_rejected),
-        cmocka_unit_test(test_scattered_runs_take_a_byte_each_and_give_their_difference),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,11 +4,9 @@
 #include "node/partition/producers/own_id.h"
 #include "node/partition/producers/producer_users.h"
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void assert_write(struct fixture *f, int64_t producer_id, int32_t sequence, int status, int64_t offset)
 {
@@ -25,7 +23,9 @@ static void expire_after(struct fixture *f, uint64_t minutes)
     commit_all(f);
 }
 
-static void test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -38,7 +38,7 @@ static void test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remed
     assert_non_null(strstr(p.req.message, "raise memory-bytes"));
 }
 
-static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void **state)
+TEST(test_own_producers_and_those_of_clients_do_not_limit_each_other)
 {
     enum { OWN = 20 };
     struct fixture *f = *state;
@@ -58,7 +58,7 @@ static void test_own_producers_and_those_of_clients_do_not_limit_each_other(void
     assert_write(f, 1, 0, 0, OWN);
 }
 
-static void test_snapshot_keeps_the_users_of_producers(void **state)
+TEST(test_snapshot_keeps_the_users_of_producers)
 {
     struct fixture *f = *state;
     limit_enable_shares(f->broker->env, true);
@@ -86,17 +86,4 @@ static void test_snapshot_keeps_the_users_of_producers(void **state)
     assert_true(producer_table_was_removed(t, 1, "alice"));
     producer_table_set_user(f->partition->producers, 3, "bob", true);
     assert_false(producer_table_was_removed(t, 1, "bob"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_new_producer_at_the_limit_gets_a_permanent_error_with_the_remedy,
-                                        fixture_setup, fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_snapshot_keeps_the_users_of_producers, fixture_setup,
-                                        fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_own_producers_and_those_of_clients_do_not_limit_each_other,
-                                        fixture_setup, fixture_teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,12 @@
 /* Tests when a produce request completes and which response it gets. */
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_acks_all_waits_for_commit(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_acks_all_waits_for_commit)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -26,7 +26,7 @@ static void test_acks_all_waits_for_commit(void **state)
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void test_acks_leader_waits_for_leader_disk(void **state)
+TEST(test_acks_leader_waits_for_leader_disk)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -44,7 +44,7 @@ static void test_acks_leader_waits_for_leader_disk(void **state)
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void test_acks_none_completes_once_proposed(void **state)
+TEST(test_acks_none_completes_once_proposed)
 {
     struct fixture *f = *state;
     struct produce *p = malloc(sizeof *p);
@@ -58,7 +58,7 @@ static void test_acks_none_completes_once_proposed(void **state)
     assert_int_equal(partition_high_watermark(f->partition), 5);
 }
 
-static void test_batches_get_consecutive_offsets(void **state)
+TEST(test_batches_get_consecutive_offsets)
 {
     struct fixture *f = *state;
     struct produce p[3];
@@ -73,7 +73,7 @@ static void test_batches_get_consecutive_offsets(void **state)
 /* ---- log append time ---- */
 
 /* Without a timestamp, retention would treat the records as the oldest and delete them immediately. */
-static void test_records_without_timestamp_get_log_append_time(void **state)
+TEST(test_records_without_timestamp_get_log_append_time)
 {
     struct fixture *f = *state;
     f->env.wall_ms = 1700000123456;
@@ -86,7 +86,7 @@ static void test_records_without_timestamp_get_log_append_time(void **state)
     assert_int_equal(f->group->batches[0].header.max_timestamp_ms, 1700000123456);
 }
 
-static void test_topic_with_log_append_time_overwrites_timestamps(void **state)
+TEST(test_topic_with_log_append_time_overwrites_timestamps)
 {
     struct fixture *f = *state;
     f->topic.config.log_append_time = true;
@@ -109,7 +109,7 @@ static void test_topic_with_log_append_time_overwrites_timestamps(void **state)
     assert_int_equal(p.req.log_append_time_ms, 1700000123456);
 }
 
-static void test_exact_times_increase_after_the_time_is_set_back(void **state)
+TEST(test_exact_times_increase_after_the_time_is_set_back)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -127,7 +127,7 @@ static void test_exact_times_increase_after_the_time_is_set_back(void **state)
 
 /* ---- stopping and metrics ---- */
 
-static void test_stop_fails_in_flight_produce_requests(void **state)
+TEST(test_stop_fails_in_flight_produce_requests)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -149,7 +149,7 @@ static void release_fetched(struct fetch_req *req, int status)
         slice_unref(&req->read.slices[i]);
 }
 
-static void test_metrics_count_records_and_responses(void **state)
+TEST(test_metrics_count_records_and_responses)
 {
     struct fixture *f = *state;
     append_committed(f, 5);
@@ -178,22 +178,4 @@ static void test_metrics_count_records_and_responses(void **state)
         if (strstr((const char *)text.data, lines[i]) == NULL)
             fail_msg("no %s in\n%s", lines[i], text.data);
     bytes_close(&text);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_acks_all_waits_for_commit),
-        TEST(test_acks_leader_waits_for_leader_disk),
-        TEST(test_acks_none_completes_once_proposed),
-        TEST(test_batches_get_consecutive_offsets),
-        TEST(test_records_without_timestamp_get_log_append_time),
-        TEST(test_topic_with_log_append_time_overwrites_timestamps),
-        TEST(test_exact_times_increase_after_the_time_is_set_back),
-        TEST(test_stop_fails_in_flight_produce_requests),
-        TEST(test_metrics_count_records_and_responses),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

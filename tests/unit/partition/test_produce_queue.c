@@ -1,11 +1,9 @@
 /* Tests batches that are validated on worker threads: ordering, limits, and leadership loss or deletion
  * during validation. */
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WORKERS = 4 };
 
@@ -33,7 +31,9 @@ static void assert_rejected_in_order(const struct produce *p, unsigned count, in
     }
 }
 
-static void test_cheap_batch_is_validated_without_worker(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_cheap_batch_is_validated_without_worker)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -44,7 +44,7 @@ static void test_cheap_batch_is_validated_without_worker(void **state)
     commit_all(f);
 }
 
-static void test_batches_stay_in_order_when_some_validate_slowly(void **state)
+TEST(test_batches_stay_in_order_when_some_validate_slowly)
 {
     struct fixture *f = *state;
     struct produce p[6];
@@ -61,7 +61,7 @@ static void test_batches_stay_in_order_when_some_validate_slowly(void **state)
         assert_response(&p[i], 0, i);
 }
 
-static void test_rejections_are_reported_in_order_when_first_batch_validates_slowly(void **state)
+TEST(test_rejections_are_reported_in_order_when_first_batch_validates_slowly)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -75,7 +75,7 @@ static void test_rejections_are_reported_in_order_when_first_batch_validates_slo
 }
 
 /* The frontend will retry the rejected first batch, so the second batch must not be stored before it. */
-static void test_retriable_rejection_also_rejects_next_batch_in_validation_queue(void **state)
+TEST(test_retriable_rejection_also_rejects_next_batch_in_validation_queue)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -88,7 +88,7 @@ static void test_retriable_rejection_also_rejects_next_batch_in_validation_queue
     assert_rejected_in_order(p, 2, ERR_OVERLOADED);
 }
 
-static void test_queued_batches_are_rejected_after_leadership_is_lost_and_regained(void **state)
+TEST(test_queued_batches_are_rejected_after_leadership_is_lost_and_regained)
 {
     struct fixture *f = *state;
     struct produce p[3];
@@ -102,7 +102,7 @@ static void test_queued_batches_are_rejected_after_leadership_is_lost_and_regain
     assert_int_equal(f->group->count, 0);
 }
 
-static void test_partition_deletion_waits_for_running_validation(void **state)
+TEST(test_partition_deletion_waits_for_running_validation)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -120,7 +120,7 @@ static void test_partition_deletion_waits_for_running_validation(void **state)
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_batch_is_converted_to_topic_codec_before_it_is_proposed(void **state)
+TEST(test_batch_is_converted_to_topic_codec_before_it_is_proposed)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -136,7 +136,7 @@ static void test_batch_is_converted_to_topic_codec_before_it_is_proposed(void **
     assert_true(batch_crc_ok(stored->bytes.data, &stored->header));
 }
 
-static void test_full_validation_queue_rejects_waiting_batches_and_then_recovers(void **state)
+TEST(test_full_validation_queue_rejects_waiting_batches_and_then_recovers)
 {
     enum { COUNT = 6 }; /* A partition's share of produce_bytes holds four of these batches. */
     struct fixture *f = *state;
@@ -154,7 +154,7 @@ static void test_full_validation_queue_rejects_waiting_batches_and_then_recovers
     assert_response(&waiting[0], 0, 2);
 }
 
-static void test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent(void **state)
+TEST(test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent)
 {
     enum { COUNT = 40 };
     struct fixture *f = *state;
@@ -172,7 +172,7 @@ static void test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent(
     fixture_run(f);
 }
 
-static void test_partitions_share_workers_round_robin(void **state)
+TEST(test_partitions_share_workers_round_robin)
 {
     enum { PARTITIONS = WORKERS + 2 };
     struct fixture *f = *state;
@@ -202,23 +202,4 @@ static void test_partitions_share_workers_round_robin(void **state)
         fixture_run(f);
         f->meta.raft_group_id--;
     }
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_cheap_batch_is_validated_without_worker),
-        TEST(test_batches_stay_in_order_when_some_validate_slowly),
-        TEST(test_rejections_are_reported_in_order_when_first_batch_validates_slowly),
-        TEST(test_retriable_rejection_also_rejects_next_batch_in_validation_queue),
-        TEST(test_queued_batches_are_rejected_after_leadership_is_lost_and_regained),
-        TEST(test_partition_deletion_waits_for_running_validation),
-        TEST(test_batch_is_converted_to_topic_codec_before_it_is_proposed),
-        TEST(test_full_validation_queue_rejects_waiting_batches_and_then_recovers),
-        TEST(test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent),
-        TEST(test_partitions_share_workers_round_robin),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,8 @@
 /* Tests rejected produce requests, which must leave nothing in the log. */
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void on_sent(struct produce_req *req, int status)
 {
@@ -28,7 +26,9 @@ static void assert_rejected(struct fixture *f, const struct produce *p, int stat
     assert_int_equal(f->group->count, 0);
 }
 
-static void test_truncated_or_corrupt_batch_is_rejected(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_truncated_or_corrupt_batch_is_rejected)
 {
     struct fixture *f = *state;
     struct slice good = plain_batch(3);
@@ -53,7 +53,7 @@ static void test_truncated_or_corrupt_batch_is_rejected(void **state)
     slice_unref(&good);
 }
 
-static void test_produce_with_invalid_acks_is_rejected(void **state)
+TEST(test_produce_with_invalid_acks_is_rejected)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -63,7 +63,7 @@ static void test_produce_with_invalid_acks_is_rejected(void **state)
     assert_string_equal(p.req.message, "acks=2 is invalid, allowed: -1 (all), 0, 1");
 }
 
-static void test_oversized_batch_is_rejected(void **state)
+TEST(test_oversized_batch_is_rejected)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -73,7 +73,7 @@ static void test_oversized_batch_is_rejected(void **state)
     assert_non_null(strstr(p.req.message, "max.message.bytes=65536"));
 }
 
-static void test_timestamp_too_far_in_future_is_rejected(void **state)
+TEST(test_timestamp_too_far_in_future_is_rejected)
 {
     struct fixture *f = *state;
     int64_t limit_ms = f->env.wall_ms + f->topic.config.timestamp_after_max_ms;
@@ -86,7 +86,7 @@ static void test_timestamp_too_far_in_future_is_rejected(void **state)
     assert_response(&p, 0, 0);
 }
 
-static void test_transactional_batch_without_producer_id_is_rejected(void **state)
+TEST(test_transactional_batch_without_producer_id_is_rejected)
 {
     struct fixture *f = *state;
     struct slice batch = plain_batch(1);
@@ -103,7 +103,7 @@ static void test_transactional_batch_without_producer_id_is_rejected(void **stat
     slice_unref(&batch);
 }
 
-static void test_produce_on_follower_is_rejected_and_leader_is_reported(void **state)
+TEST(test_produce_on_follower_is_rejected_and_leader_is_reported)
 {
     struct fixture *f = *state;
     fake_group_lose(f->group, 2, 0);
@@ -121,7 +121,7 @@ static void test_produce_on_follower_is_rejected_and_leader_is_reported(void **s
     assert_int_equal(partition_check_leader(f->partition, &leader, &epoch), ERR_LEADER_NOT_AVAILABLE);
 }
 
-static void test_rejected_proposal_leaves_producer_state_unchanged(void **state)
+TEST(test_rejected_proposal_leaves_producer_state_unchanged)
 {
     struct fixture *f = *state;
     f->group->propose_error = ERR_READ_ONLY;
@@ -138,7 +138,7 @@ static void test_rejected_proposal_leaves_producer_state_unchanged(void **state)
     assert_false(p.req.duplicate);
 }
 
-static void test_acks_all_is_rejected_with_too_few_in_sync_replicas(void **state)
+TEST(test_acks_all_is_rejected_with_too_few_in_sync_replicas)
 {
     struct fixture *f = *state;
     f->topic.config.min_insync_replicas = 2;
@@ -159,7 +159,7 @@ static void test_acks_all_is_rejected_with_too_few_in_sync_replicas(void **state
     assert_response(&p, 0, 1);
 }
 
-static void test_min_insync_above_replica_count_requires_all_replicas(void **state)
+TEST(test_min_insync_above_replica_count_requires_all_replicas)
 {
     struct fixture *f = *state;
     f->topic.config.min_insync_replicas = 100;
@@ -173,7 +173,7 @@ static void test_min_insync_above_replica_count_requires_all_replicas(void **sta
     append_committed(f, 1);
 }
 
-static void test_produce_is_rejected_while_uncommitted_bytes_exceed_limit(void **state)
+TEST(test_produce_is_rejected_while_uncommitted_bytes_exceed_limit)
 {
     struct fixture *f = *state;
     struct produce held[64];
@@ -202,7 +202,7 @@ static void test_produce_is_rejected_while_uncommitted_bytes_exceed_limit(void *
 }
 
 /* The service layer may resubmit the rejected batch, so a later batch must not overtake it. */
-static void test_overload_rejection_also_rejects_next_batch(void **state)
+TEST(test_overload_rejection_also_rejects_next_batch)
 {
     struct fixture *f = *state;
     struct produce held[32], large, small;
@@ -221,7 +221,7 @@ static void test_overload_rejection_also_rejects_next_batch(void **state)
 }
 
 /* A leader rejects a batch this way when a leadership transfer starts and is then aborted. */
-static void test_not_leader_rejection_also_rejects_next_batch(void **state)
+TEST(test_not_leader_rejection_also_rejects_next_batch)
 {
     struct fixture *f = *state;
     struct produce first, second;
@@ -238,7 +238,7 @@ static void test_not_leader_rejection_also_rejects_next_batch(void **state)
 }
 
 /* The rejected batch may still be resubmitted, so the next batch must not be reported as a sequence gap. */
-static void test_next_batch_is_not_reported_out_of_order_after_retriable_rejection(void **state)
+TEST(test_next_batch_is_not_reported_out_of_order_after_retriable_rejection)
 {
     static const int errors[] = {ERR_OVERLOADED, ERR_NOT_LEADER};
     struct fixture *f = *state;
@@ -259,26 +259,4 @@ static void test_next_batch_is_not_reported_out_of_order_after_retriable_rejecti
     produce(f, &next, &gap, ACKS_ALL);
     fixture_run(f);
     assert_response(&next, ERR_OUT_OF_ORDER_SEQUENCE, -1);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_truncated_or_corrupt_batch_is_rejected),
-        TEST(test_produce_with_invalid_acks_is_rejected),
-        TEST(test_oversized_batch_is_rejected),
-        TEST(test_timestamp_too_far_in_future_is_rejected),
-        TEST(test_transactional_batch_without_producer_id_is_rejected),
-        TEST(test_produce_on_follower_is_rejected_and_leader_is_reported),
-        TEST(test_rejected_proposal_leaves_producer_state_unchanged),
-        TEST(test_acks_all_is_rejected_with_too_few_in_sync_replicas),
-        TEST(test_min_insync_above_replica_count_requires_all_replicas),
-        TEST(test_produce_is_rejected_while_uncommitted_bytes_exceed_limit),
-        TEST(test_overload_rejection_also_rejects_next_batch),
-        TEST(test_not_leader_rejection_also_rejects_next_batch),
-        TEST(test_next_batch_is_not_reported_out_of_order_after_retriable_rejection),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,8 @@
 #include "node/partition/producers/producer_state.h"
 #include "proto/error.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { PRODUCERS = 5, STEPS = 6000 };
 
@@ -151,9 +149,8 @@ static size_t check_table(void)
     return open;
 }
 
-static void test_random_transactions_match_reference_model(void **state)
+TEST(test_random_transactions_match_reference_model)
 {
-    (void)state;
     prng_init(&w.random, unit_seed());
     w.table = producer_table_create(0, &w.node_count);
     for (int step = 0; step < STEPS; step++) {
@@ -176,12 +173,4 @@ static void test_random_transactions_match_reference_model(void **state)
     assert_int_equal(producer_table_open_count(w.table), open);
     producer_table_destroy(w.table);
     assert_int_equal(w.node_count, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_transactions_match_reference_model),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,13 +5,11 @@
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { IDLE_NS = 1000 };
 
@@ -81,9 +79,8 @@ static const struct rule rules[] = {
     {"a negative sequence", 0, 10, 0, -1, 1, ERR_INVALID_ARGUMENT},
 };
 
-static void test_sequence_check_returns_expected_verdicts(void **state)
+TEST(test_sequence_check_returns_expected_verdicts)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
         const struct rule *rule = &rules[i];
         struct producer_table *t = create_table();
@@ -98,27 +95,24 @@ static void test_sequence_check_returns_expected_verdicts(void **state)
     }
 }
 
-static void test_unknown_producer_must_begin_at_sequence_zero(void **state)
+TEST(test_unknown_producer_must_begin_at_sequence_zero)
 {
-    (void)state;
     struct producer_table *t = create_table();
     assert_int_equal(check(t, 1, 4, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     assert_int_equal(check(t, 1, 4, 0, 5, NULL), PRODUCER_FIRST);
     producer_table_destroy(t);
 }
 
-static void test_producer_of_deleted_topic_may_begin_at_any_sequence(void **state)
+TEST(test_producer_of_deleted_topic_may_begin_at_any_sequence)
 {
-    (void)state;
     struct producer_table *t = producer_table_create(100, &node_count);
     assert_int_equal(check(t, 99, 0, 12345, 5, NULL), PRODUCER_FIRST);
     assert_int_equal(check(t, 100, 0, 12345, 5, NULL), ERR_OUT_OF_ORDER_SEQUENCE);
     producer_table_destroy(t);
 }
 
-static void test_table_keeps_offsets_of_last_five_batches(void **state)
+TEST(test_table_keeps_offsets_of_last_five_batches)
 {
-    (void)state;
     struct producer_table *t = create_table();
     for (int i = 0; i < 6; i++)
         apply_at(t, 1, 0, i, 1, 100 + i, 100);
@@ -131,9 +125,8 @@ static void test_table_keeps_offsets_of_last_five_batches(void **state)
     producer_table_destroy(t);
 }
 
-static void test_old_sequence_is_out_of_order_unless_known_to_be_stored(void **state)
+TEST(test_old_sequence_is_out_of_order_unless_known_to_be_stored)
 {
-    (void)state;
     struct producer_table *t = create_table();
     for (int i = 0; i < 7; i++) {
         apply_at(t, 1, 0, i, 1, 2 * i, 100);
@@ -154,9 +147,8 @@ static void test_old_sequence_is_out_of_order_unless_known_to_be_stored(void **s
     producer_table_destroy(t);
 }
 
-static void test_batch_without_producer_id_is_not_tracked(void **state)
+TEST(test_batch_without_producer_id_is_not_tracked)
 {
-    (void)state;
     struct producer_table *t = create_table();
     apply_at(t, -1, -1, -1, 1, 0, 100);
     assert_int_equal(producer_table_count(t), 0);
@@ -172,9 +164,8 @@ static void begin(struct producer_table *t, struct producer_pending *pending, in
     producer_table_begin(t, &h, pending);
 }
 
-static void test_sequence_check_includes_pending_batches(void **state)
+TEST(test_sequence_check_includes_pending_batches)
 {
-    (void)state;
     struct producer_table *t = create_table();
     struct producer_pending first, second;
     begin(t, &first, 0, 100, 10);
@@ -202,9 +193,8 @@ static void test_sequence_check_includes_pending_batches(void **state)
     producer_table_destroy(t);
 }
 
-static void test_lost_first_batch_makes_the_producer_unknown_again(void **state)
+TEST(test_lost_first_batch_makes_the_producer_unknown_again)
 {
-    (void)state;
     struct producer_table *t = create_table();
     struct producer_pending pending;
     begin(t, &pending, 0, 0, 10);
@@ -215,9 +205,8 @@ static void test_lost_first_batch_makes_the_producer_unknown_again(void **state)
     producer_table_destroy(t);
 }
 
-static void test_pending_batch_with_new_epoch_fences_old_epoch(void **state)
+TEST(test_pending_batch_with_new_epoch_fences_old_epoch)
 {
-    (void)state;
     struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 100);
     struct producer_pending pending;
@@ -231,9 +220,8 @@ static void test_pending_batch_with_new_epoch_fences_old_epoch(void **state)
 
 /* ---- expiry ---- */
 
-static void test_expiry_removes_only_idle_producers(void **state)
+TEST(test_expiry_removes_only_idle_producers)
 {
-    (void)state;
     struct producer_table *t = create_table();
     apply_at(t, 2, 0, 0, 1, 0, 5000);
     apply_at(t, 1, 0, 0, 1, 1, 5000);
@@ -249,9 +237,8 @@ static void test_expiry_removes_only_idle_producers(void **state)
     producer_table_destroy(t);
 }
 
-static void test_producer_is_kept_if_it_writes_after_expiry_is_proposed(void **state)
+TEST(test_producer_is_kept_if_it_writes_after_expiry_is_proposed)
 {
-    (void)state;
     struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 0);
     int64_t below = producer_table_idle_below(t, IDLE_NS, IDLE_NS, 0);
@@ -260,9 +247,8 @@ static void test_producer_is_kept_if_it_writes_after_expiry_is_proposed(void **s
     producer_table_destroy(t);
 }
 
-static void test_expiry_keeps_pending_batches(void **state)
+TEST(test_expiry_keeps_pending_batches)
 {
-    (void)state;
     struct producer_table *t = create_table();
     apply_at(t, 1, 0, 0, 1, 0, 100);
     struct producer_pending pending;
@@ -276,9 +262,8 @@ static void test_expiry_keeps_pending_batches(void **state)
 
 /* ---- loading from a snapshot ---- */
 
-static void test_loading_invalid_producer_state_returns_corrupt(void **state)
+TEST(test_loading_invalid_producer_state_returns_corrupt)
 {
-    (void)state;
     struct producer_table *t = create_table();
     const struct producer_record good = {.id = 1,
                                          .count = 2,
@@ -424,9 +409,8 @@ static void compare(struct producer_table *t, const struct model *m, const struc
         assert_int_equal(found.batch.base_offset, offset);
 }
 
-static void test_random_batches_match_reference_model(void **state)
+TEST(test_random_batches_match_reference_model)
 {
-    (void)state;
     struct prng random;
     prng_init(&random, unit_seed());
     struct model m = {.max_expired_id = -1};
@@ -462,25 +446,4 @@ static void test_random_batches_match_reference_model(void **state)
     assert_true(duplicates > 100);
     producer_table_destroy(leader);
     producer_table_destroy(follower);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sequence_check_returns_expected_verdicts),
-        cmocka_unit_test(test_unknown_producer_must_begin_at_sequence_zero),
-        cmocka_unit_test(test_producer_of_deleted_topic_may_begin_at_any_sequence),
-        cmocka_unit_test(test_table_keeps_offsets_of_last_five_batches),
-        cmocka_unit_test(test_old_sequence_is_out_of_order_unless_known_to_be_stored),
-        cmocka_unit_test(test_batch_without_producer_id_is_not_tracked),
-        cmocka_unit_test(test_sequence_check_includes_pending_batches),
-        cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),
-        cmocka_unit_test(test_pending_batch_with_new_epoch_fences_old_epoch),
-        cmocka_unit_test(test_expiry_removes_only_idle_producers),
-        cmocka_unit_test(test_producer_is_kept_if_it_writes_after_expiry_is_proposed),
-        cmocka_unit_test(test_expiry_keeps_pending_batches),
-        cmocka_unit_test(test_loading_invalid_producer_state_returns_corrupt),
-        cmocka_unit_test(test_random_batches_match_reference_model),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,13 +5,12 @@
 #include "proto/util/memory.h"
 #include "tests/unit/partition/helper_partition.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* These two replace the cleaner, which needs a real Raft group. These tests never compact the log. */
 int64_t cleaner_target_offset(const struct partition *p)
@@ -202,6 +201,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static int propose_tied(struct world *w, const char *entry)
 {
     struct slice batch = plain_batch(2);
@@ -213,7 +214,7 @@ static int propose_tied(struct world *w, const char *entry)
 
 /* ---- proposals ---- */
 
-static void test_open_private_topic_describes_the_log(void **state)
+TEST_WITH(test_open_private_topic_describes_the_log, set_up_private, tear_down)
 {
     const struct queue_log *log = ((struct world *)*state)->log;
     assert_true(log->is_private);
@@ -223,7 +224,7 @@ static void test_open_private_topic_describes_the_log(void **state)
     assert_string_equal(log->directory, "data/groups/42");
 }
 
-static void test_plan_after_batches_runs_once_before_the_append(void **state)
+TEST(test_plan_after_batches_runs_once_before_the_append)
 {
     struct world *w = *state;
     struct produce first, second;
@@ -237,7 +238,7 @@ static void test_plan_after_batches_runs_once_before_the_append(void **state)
     assert_events(w, "admit proposed(0) admit proposed(3) plan batch@1 batch@2 lease@3 ");
 }
 
-static void test_admit_rejection_keeps_the_sequence_and_skips_retries(void **state)
+TEST(test_admit_rejection_keeps_the_sequence_and_skips_retries)
 {
     struct world *w = *state;
     struct produce rejected, accepted, retry;
@@ -257,7 +258,7 @@ static void test_admit_rejection_keeps_the_sequence_and_skips_retries(void **sta
     assert_events(w, "");
 }
 
-static void test_tied_batch_follows_its_entry_with_append_time(void **state)
+TEST_WITH(test_tied_batch_follows_its_entry_with_append_time, set_up_private, tear_down)
 {
     struct world *w = *state;
     w->f.env.wall_ms += 5000;
@@ -267,7 +268,7 @@ static void test_tied_batch_follows_its_entry_with_append_time(void **state)
     assert_int_equal(w->proposed_timestamp_ms, w->f.env.wall_ms);
 }
 
-static void test_tied_batch_when_overloaded_proposes_nothing(void **state)
+TEST(test_tied_batch_when_overloaded_proposes_nothing)
 {
     struct world *w = *state;
     w->f.group->propose_error = ERR_OVERLOADED;
@@ -279,7 +280,7 @@ static void test_tied_batch_when_overloaded_proposes_nothing(void **state)
 
 /* ---- roles and state ---- */
 
-static void test_apply_before_the_role_report_stops_the_leader_first(void **state)
+TEST(test_apply_before_the_role_report_stops_the_leader_first)
 {
     struct world *w = *state;
     struct fake_group *g = w->f.group;
@@ -291,7 +292,7 @@ static void test_apply_before_the_role_report_stops_the_leader_first(void **stat
     assert_int_equal(propose(w, "done"), ERR_NOT_LEADER);
 }
 
-static void test_leading_in_a_new_term_reports_stop_and_start(void **state)
+TEST(test_leading_in_a_new_term_reports_stop_and_start)
 {
     struct world *w = *state;
     struct fake_group *g = w->f.group;
@@ -303,7 +304,7 @@ static void test_leading_in_a_new_term_reports_stop_and_start(void **state)
     assert_events(w, "stop(3) closed ");
 }
 
-static void test_snapshot_restores_the_listener_once(void **state)
+TEST(test_snapshot_restores_the_listener_once)
 {
     struct world *w = *state;
     struct fake_group *g = w->f.group;
@@ -320,7 +321,7 @@ static void test_snapshot_restores_the_listener_once(void **state)
     bytes_close(&snapshot);
 }
 
-static void test_corrupt_entry_stops_the_replica(void **state)
+TEST(test_corrupt_entry_stops_the_replica)
 {
     struct world *w = *state;
     assert_int_equal(propose(w, "bad"), 0);
@@ -355,7 +356,7 @@ static void start_read(struct world *w, struct reading *r, int64_t offset, bool 
     assert_int_equal(r->calls, 0);
 }
 
-static void test_read_on_a_follower_returns_committed_batches(void **state)
+TEST(test_read_on_a_follower_returns_committed_batches)
 {
     struct world *w = *state;
     struct reading r;
@@ -374,7 +375,7 @@ static void test_read_on_a_follower_returns_committed_batches(void **state)
     assert_true(r.calls == 1 && r.status == ERR_OFFSET_OUT_OF_RANGE);
 }
 
-static void test_cold_read_is_throttled_only_in_the_background(void **state)
+TEST(test_cold_read_is_throttled_only_in_the_background)
 {
     struct world *w = *state;
     struct reading foreground, background;
@@ -393,7 +394,7 @@ static void test_cold_read_is_throttled_only_in_the_background(void **state)
     assert_true(background.calls == 1 && background.count == 1);
 }
 
-static void test_canceled_read_in_any_state_does_not_call_back(void **state)
+TEST(test_canceled_read_in_any_state_does_not_call_back)
 {
     struct world *w = *state;
     struct reading reads[3];
@@ -430,7 +431,7 @@ static void settle_below(struct world *w, int64_t offset)
     commit_all(&w->f);
 }
 
-static void test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain(void **state)
+TEST_WITH(test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain, set_up_private, tear_down)
 {
     struct world *w = *state;
     append_committed(&w->f, 10);
@@ -445,7 +446,7 @@ static void test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain(void 
     assert_int_equal(start_after_check(w), 10);
 }
 
-static void test_settled_active_segment_is_freed_when_idle(void **state)
+TEST_WITH(test_settled_active_segment_is_freed_when_idle, set_up_private, tear_down)
 {
     struct world *w = *state;
     append_committed(&w->f, 10);
@@ -455,7 +456,7 @@ static void test_settled_active_segment_is_freed_when_idle(void **state)
     assert_int_equal(start_after_check(w), 10);
 }
 
-static void test_small_active_segment_is_freed_when_space_is_low(void **state)
+TEST_WITH(test_small_active_segment_is_freed_when_space_is_low, set_up_private, tear_down)
 {
     struct world *w = *state;
     append_committed(&w->f, 10);
@@ -465,7 +466,7 @@ static void test_small_active_segment_is_freed_when_space_is_low(void **state)
     assert_int_equal(start_after_check(w), 10);
 }
 
-static void test_private_follower_on_a_full_disk_trims_itself_to_the_held_offset(void **state)
+TEST_WITH(test_private_follower_on_a_full_disk_trims_itself_to_the_held_offset, set_up_private, tear_down)
 {
     struct world *w = *state;
     append_committed(&w->f, 10);
@@ -486,7 +487,7 @@ static int64_t start_after_retention(struct world *w)
     return w->log->ops->start_offset(w->log);
 }
 
-static void test_held_offset_stops_retention_by_age_but_no_other_deletion(void **state)
+TEST(test_held_offset_stops_retention_by_age_but_no_other_deletion)
 {
     struct world *w = *state;
     append_committed(&w->f, 10);
@@ -503,7 +504,7 @@ static void test_held_offset_stops_retention_by_age_but_no_other_deletion(void *
     assert_int_equal(start_after_retention(w), 8);
 }
 
-static void test_shrinking_reserve_stops_records_then_tied_batches_but_no_entries(void **state)
+TEST_WITH(test_shrinking_reserve_stops_records_then_tied_batches_but_no_entries, set_up_private, tear_down)
 {
     struct world *w = *state;
     struct produce rejected;
@@ -522,32 +523,4 @@ static void test_shrinking_reserve_stops_records_then_tied_batches_but_no_entrie
     w->f.group->disk_space = DISK_SPACE_OK;
     broker_retain(w->f.broker);
     assert_int_equal(w->f.broker->critical_bytes, 0);
-}
-
-#define SHARED(test)  cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-#define PRIVATE(test) cmocka_unit_test_setup_teardown(test, set_up_private, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        PRIVATE(test_open_private_topic_describes_the_log),
-        SHARED(test_plan_after_batches_runs_once_before_the_append),
-        SHARED(test_admit_rejection_keeps_the_sequence_and_skips_retries),
-        PRIVATE(test_tied_batch_follows_its_entry_with_append_time),
-        SHARED(test_tied_batch_when_overloaded_proposes_nothing),
-        SHARED(test_apply_before_the_role_report_stops_the_leader_first),
-        SHARED(test_leading_in_a_new_term_reports_stop_and_start),
-        SHARED(test_snapshot_restores_the_listener_once),
-        SHARED(test_corrupt_entry_stops_the_replica),
-        SHARED(test_read_on_a_follower_returns_committed_batches),
-        SHARED(test_cold_read_is_throttled_only_in_the_background),
-        SHARED(test_canceled_read_in_any_state_does_not_call_back),
-        PRIVATE(test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain),
-        PRIVATE(test_settled_active_segment_is_freed_when_idle),
-        PRIVATE(test_small_active_segment_is_freed_when_space_is_low),
-        PRIVATE(test_private_follower_on_a_full_disk_trims_itself_to_the_held_offset),
-        SHARED(test_held_offset_stops_retention_by_age_but_no_other_deletion),
-        PRIVATE(test_shrinking_reserve_stops_records_then_tied_batches_but_no_entries),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

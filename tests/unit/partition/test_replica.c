@@ -2,11 +2,9 @@
 #include "tests/unit/partition/helper_partition.h"
 
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static int setup_unstarted(void **state)
 {
@@ -18,6 +16,8 @@ static int setup_unstarted(void **state)
     *state = f;
     return 0;
 }
+
+TEST_FIXTURE(setup_unstarted, fixture_teardown);
 
 static void start(struct fixture *f)
 {
@@ -44,7 +44,7 @@ static void stop(struct fixture *f, bool erase)
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, erase);
 }
 
-static void test_replica_is_visible_only_after_opening(void **state)
+TEST(test_replica_is_visible_only_after_opening)
 {
     struct fixture *f = *state;
     assert_null(broker_partition(f->broker, 42));
@@ -63,7 +63,7 @@ static void test_replica_is_visible_only_after_opening(void **state)
     assert_null(partition_state(p));
 }
 
-static void test_stopped_replica_can_restart_if_not_erased(void **state)
+TEST(test_stopped_replica_can_restart_if_not_erased)
 {
     struct fixture *f = *state;
     for (unsigned i = 1; i <= 3; i++) {
@@ -78,7 +78,7 @@ static void test_stopped_replica_can_restart_if_not_erased(void **state)
     assert_int_equal(f->cluster.erased_group_id, 0);
 }
 
-static void test_erase_removes_files_and_journal_record(void **state)
+TEST(test_erase_removes_files_and_journal_record)
 {
     struct fixture *f = *state;
     start_and_open(f);
@@ -90,7 +90,7 @@ static void test_erase_removes_files_and_journal_record(void **state)
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_erase_waits_for_its_mark_unless_the_disk_is_full(void **state)
+TEST(test_erase_waits_for_its_mark_unless_the_disk_is_full)
 {
     struct fixture *f = *state;
     f->cluster.is_journal_full = true;
@@ -104,7 +104,7 @@ static void test_erase_waits_for_its_mark_unless_the_disk_is_full(void **state)
     assert_int_equal(f->cluster.erased_group_id, 42);
 }
 
-static void test_failed_erase_keeps_journal_record(void **state)
+TEST(test_failed_erase_keeps_journal_record)
 {
     struct fixture *f = *state;
     f->env.remove_status = ERR_IO;
@@ -115,7 +115,7 @@ static void test_failed_erase_keeps_journal_record(void **state)
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_erase_of_replica_that_is_not_running_removes_files(void **state)
+TEST(test_erase_of_replica_that_is_not_running_removes_files)
 {
     struct fixture *f = *state;
     f->env.remove_status = ERR_NOT_FOUND;
@@ -128,7 +128,7 @@ static void test_erase_of_replica_that_is_not_running_removes_files(void **state
     assert_int_equal(f->cluster.stopped, 2);
 }
 
-static void test_failed_open_is_reported_and_can_be_retried(void **state)
+TEST(test_failed_open_is_reported_and_can_be_retried)
 {
     struct fixture *f = *state;
     f->cluster.open_status = ERR_TOO_MANY_FILES; /* The open fails synchronously. */
@@ -145,7 +145,7 @@ static void test_failed_open_is_reported_and_can_be_retried(void **state)
     assert_non_null(broker_partition(f->broker, 42));
 }
 
-static void test_only_recoverable_failures_trigger_reopen(void **state)
+TEST(test_only_recoverable_failures_trigger_reopen)
 {
     struct fixture *f = *state;
     start_and_open(f);
@@ -159,7 +159,7 @@ static void test_only_recoverable_failures_trigger_reopen(void **state)
     assert_int_equal(f->cluster.failed, 2);
 }
 
-static void test_stop_waits_until_replica_has_finished_opening(void **state)
+TEST(test_stop_waits_until_replica_has_finished_opening)
 {
     struct fixture *f = *state;
     start(f);
@@ -176,7 +176,7 @@ static void test_stop_waits_until_replica_has_finished_opening(void **state)
     assert_int_equal(f->cluster.stopped, 2);
 }
 
-static void test_configure_updates_segment_size(void **state)
+TEST(test_configure_updates_segment_size)
 {
     struct fixture *f = *state;
     f->topic.config.segment_bytes = 12345;
@@ -188,7 +188,7 @@ static void test_configure_updates_segment_size(void **state)
     assert_int_equal(f->group->configured_segment_bytes, 54321);
 }
 
-static void test_retention_advances_start_offset_after_commit(void **state)
+TEST(test_retention_advances_start_offset_after_commit)
 {
     struct fixture *f = *state;
     lead(f);
@@ -240,7 +240,7 @@ static void lead_with_retention(struct fixture *f)
 
 /* Replicas have different clocks and segments. If each decided alone, one could serve records that another
  * has deleted. */
-static void test_followers_leave_retention_to_the_leader(void **state)
+TEST(test_followers_leave_retention_to_the_leader)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
@@ -260,7 +260,7 @@ static void test_followers_leave_retention_to_the_leader(void **state)
 }
 
 /* A proposal can be rejected or lost in a leader change, so the next retention check proposes it again. */
-static void test_retention_proposes_start_offset_again_after_proposal_is_lost(void **state)
+TEST(test_retention_proposes_start_offset_again_after_proposal_is_lost)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
@@ -282,7 +282,7 @@ static void test_retention_proposes_start_offset_again_after_proposal_is_lost(vo
 
 /* On a full disk, the log entry that advances the start offset cannot be written until old records are
  * deleted. */
-static void test_retention_deletes_locally_before_replicating_when_disk_is_full(void **state)
+TEST(test_retention_deletes_locally_before_replicating_when_disk_is_full)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
@@ -308,7 +308,7 @@ static void test_retention_deletes_locally_before_replicating_when_disk_is_full(
     commit_all(f);
 }
 
-static void test_snapshot_restore_keeps_start_offset(void **state)
+TEST(test_snapshot_restore_keeps_start_offset)
 {
     struct fixture *f = *state;
     lead(f);
@@ -327,7 +327,7 @@ static void test_snapshot_restore_keeps_start_offset(void **state)
 
 /* The only replica has lost its log tail, so the log now ends below the start offset. The start must not lie
  * beyond the end. */
-static void test_start_offset_is_capped_at_log_end_after_log_tail_is_lost(void **state)
+TEST(test_start_offset_is_capped_at_log_end_after_log_tail_is_lost)
 {
     struct fixture *f = *state;
     struct bytes snapshot;
@@ -339,29 +339,4 @@ static void test_start_offset_is_capped_at_log_end_after_log_tail_is_lost(void *
     f->group->callbacks->restore(f->group->data, snapshot.data, snapshot.size, 10);
     assert_int_equal(partition_start_offset(f->partition), 10);
     bytes_close(&snapshot);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, setup_unstarted, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_replica_is_visible_only_after_opening),
-        TEST(test_stopped_replica_can_restart_if_not_erased),
-        TEST(test_erase_removes_files_and_journal_record),
-        TEST(test_erase_waits_for_its_mark_unless_the_disk_is_full),
-        TEST(test_failed_erase_keeps_journal_record),
-        TEST(test_erase_of_replica_that_is_not_running_removes_files),
-        TEST(test_failed_open_is_reported_and_can_be_retried),
-        TEST(test_only_recoverable_failures_trigger_reopen),
-        TEST(test_stop_waits_until_replica_has_finished_opening),
-        TEST(test_configure_updates_segment_size),
-        TEST(test_retention_advances_start_offset_after_commit),
-        TEST(test_followers_leave_retention_to_the_leader),
-        TEST(test_retention_proposes_start_offset_again_after_proposal_is_lost),
-        TEST(test_retention_deletes_locally_before_replicating_when_disk_is_full),
-        TEST(test_snapshot_restore_keeps_start_offset),
-        TEST(test_start_offset_is_capped_at_log_end_after_log_tail_is_lost),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,11 +3,9 @@
 #include "tests/unit/partition/helper_partition.h"
 
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { INTERVAL_MS = 100000, BATCHES = 8, VALUE_SIZE = 256 * 1024, PER_SECOND = 1024 * 1024 };
 
@@ -22,6 +20,8 @@ static int setup(void **state)
     *state = f;
     return 0;
 }
+
+TEST_FIXTURE(setup, fixture_teardown);
 
 static void add(struct fixture *f, unsigned batches)
 {
@@ -52,7 +52,7 @@ static void advance(struct fixture *f, uint64_t ms)
     fake_env_advance(&f->env, ms);
 }
 
-static void test_scrub_pass_reads_all_data_once_at_configured_rate(void **state)
+TEST(test_scrub_pass_reads_all_data_once_at_configured_rate)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -71,7 +71,7 @@ static void test_scrub_pass_reads_all_data_once_at_configured_rate(void **state)
 }
 
 /* A replica whose disk has failed is not reopened, so the file stays missing. */
-static void test_scrub_skips_partition_with_missing_file(void **state)
+TEST(test_scrub_skips_partition_with_missing_file)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -83,7 +83,7 @@ static void test_scrub_skips_partition_with_missing_file(void **state)
     assert_int_equal(scrub(f)->passes, 1);
 }
 
-static void test_scrub_repeats_after_interval_and_includes_new_data(void **state)
+TEST(test_scrub_repeats_after_interval_and_includes_new_data)
 {
     struct fixture *f = *state;
     add(f, 2);
@@ -103,7 +103,7 @@ static void test_scrub_repeats_after_interval_and_includes_new_data(void **state
 }
 
 /* A producer that writes faster than the scrubber reads must not keep it from reaching other partitions. */
-static void test_scrub_pass_ignores_data_appended_after_it_started(void **state)
+TEST(test_scrub_pass_ignores_data_appended_after_it_started)
 {
     struct fixture *f = *state;
     add(f, 3);
@@ -117,7 +117,7 @@ static void test_scrub_pass_ignores_data_appended_after_it_started(void **state)
     assert_int_equal(scrub(f)->bytes, stored);
 }
 
-static void test_scrub_pass_completes_despite_corrupt_partition(void **state)
+TEST(test_scrub_pass_completes_despite_corrupt_partition)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -129,7 +129,7 @@ static void test_scrub_pass_completes_despite_corrupt_partition(void **state)
     assert_int_equal(scrub(f)->bytes, 0);
 }
 
-static void test_scrub_resumes_at_log_start_after_retention_deletes_its_range(void **state)
+TEST(test_scrub_resumes_at_log_start_after_retention_deletes_its_range)
 {
     struct fixture *f = *state;
     add(f, 2);
@@ -143,7 +143,7 @@ static void test_scrub_resumes_at_log_start_after_retention_deletes_its_range(vo
     assert_int_equal(scrub(f)->bytes, f->group->batches[1].bytes.size);
 }
 
-static void test_partition_closes_cleanly_during_scrub_read(void **state)
+TEST(test_partition_closes_cleanly_during_scrub_read)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -157,7 +157,7 @@ static void test_partition_closes_cleanly_during_scrub_read(void **state)
     advance(f, INTERVAL_MS); /* The next pass must cope with having no partitions. */
 }
 
-static void test_scrub_with_frequent_restarts_completes_a_pass(void **state)
+TEST(test_scrub_with_frequent_restarts_completes_a_pass)
 {
     struct fixture *f = *state;
     unsigned starts = 0;
@@ -172,21 +172,4 @@ static void test_scrub_with_frequent_restarts_completes_a_pass(void **state)
     assert_int_equal(scrub(f)->passes, 1);
     assert_int_equal(f->group->ranges, BATCHES + starts - 1); /* Each restart repeats one read. */
     assert_int_equal(f->cluster.scrub.index, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_scrub_pass_reads_all_data_once_at_configured_rate),
-        TEST(test_scrub_with_frequent_restarts_completes_a_pass),
-        TEST(test_scrub_skips_partition_with_missing_file),
-        TEST(test_scrub_repeats_after_interval_and_includes_new_data),
-        TEST(test_scrub_pass_ignores_data_appended_after_it_started),
-        TEST(test_scrub_pass_completes_despite_corrupt_partition),
-        TEST(test_scrub_resumes_at_log_start_after_retention_deletes_its_range),
-        TEST(test_partition_closes_cleanly_during_scrub_read),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,9 @@
 /* Tests a partition's part in transactions: verification, markers, the last stable offset and isolation. */
 #include "node/partition/internal.h"
 #include "tests/unit/partition/helper_partition.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { PRODUCER = 9, OTHER = 10, QUESTIONS_MAX = 64 };
 
@@ -43,6 +41,8 @@ static int teardown(void **state)
     assert_int_equal(coordinator.asked, coordinator.responded);
     return fixture_teardown(state);
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static struct batch_spec spec_of(int64_t producer_id, int16_t epoch, int32_t sequence)
 {
@@ -118,7 +118,7 @@ static int64_t stable(const struct fixture *f)
 
 /* ---- verification ---- */
 
-static void test_first_batch_waits_for_coordinator_and_holds_only_its_producer(void **state)
+TEST(test_first_batch_waits_for_coordinator_and_holds_only_its_producer)
 {
     struct fixture *f = *state;
     struct produce first, second;
@@ -137,7 +137,7 @@ static void test_first_batch_waits_for_coordinator_and_holds_only_its_producer(v
     assert_int_equal(stable(f), 5);
 }
 
-static void test_failed_verification_gives_all_held_batches_its_error(void **state)
+TEST(test_failed_verification_gives_all_held_batches_its_error)
 {
     struct fixture *f = *state;
     const int errors[][2] = {{ERR_TRANSACTION_UNVERIFIED, ERR_TRANSACTION_UNVERIFIED},
@@ -154,7 +154,7 @@ static void test_failed_verification_gives_all_held_batches_its_error(void **sta
     assert_int_equal(partition_end_offset(f->partition), 0);
 }
 
-static void test_marker_during_verification_repeats_the_question(void **state)
+TEST(test_marker_during_verification_repeats_the_question)
 {
     struct fixture *f = *state;
     struct produce late;
@@ -167,7 +167,7 @@ static void test_marker_during_verification_repeats_the_question(void **state)
     assert_int_equal(stable(f), partition_high_watermark(f->partition));
 }
 
-static void test_batch_ahead_of_previous_epochs_marker_needs_one_question(void **state)
+TEST(test_batch_ahead_of_previous_epochs_marker_needs_one_question)
 {
     struct fixture *f = *state;
     struct produce next;
@@ -179,7 +179,7 @@ static void test_batch_ahead_of_previous_epochs_marker_needs_one_question(void *
     assert_response(&next, 0, 2);
 }
 
-static void test_new_term_fails_held_batches_and_ignores_the_response(void **state)
+TEST(test_new_term_fails_held_batches_and_ignores_the_response)
 {
     struct fixture *f = *state;
     struct produce old, retry;
@@ -196,7 +196,7 @@ static void test_new_term_fails_held_batches_and_ignores_the_response(void **sta
     assert_response(&retry, 0, 0);
 }
 
-static void test_replica_stops_without_waiting_for_the_coordinator(void **state)
+TEST(test_replica_stops_without_waiting_for_the_coordinator)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -208,7 +208,7 @@ static void test_replica_stops_without_waiting_for_the_coordinator(void **state)
     respond(f, 0);
 }
 
-static void test_held_batches_beyond_the_limit_are_rejected_as_overload(void **state)
+TEST(test_held_batches_beyond_the_limit_are_rejected_as_overload)
 {
     struct fixture *f = *state;
     struct produce p[5];
@@ -223,7 +223,7 @@ static void test_held_batches_beyond_the_limit_are_rejected_as_overload(void **s
     assert_response(&p[3], 0, 3);
 }
 
-static void test_retry_of_stored_batch_is_a_duplicate_after_its_marker(void **state)
+TEST(test_retry_of_stored_batch_is_a_duplicate_after_its_marker)
 {
     struct fixture *f = *state;
     struct produce next, retry;
@@ -237,7 +237,7 @@ static void test_retry_of_stored_batch_is_a_duplicate_after_its_marker(void **st
     assert_response(&next, 0, 2); /* The sequence continues across transactions. */
 }
 
-static void test_batches_outside_the_open_transaction_are_rejected(void **state)
+TEST(test_batches_outside_the_open_transaction_are_rejected)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -247,7 +247,7 @@ static void test_batches_outside_the_open_transaction_are_rejected(void **state)
 }
 
 /* A deposed leader lacks the markers that its successor has written. */
-static void test_confirmed_epoch_without_previous_marker_is_retriable(void **state)
+TEST(test_confirmed_epoch_without_previous_marker_is_retriable)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -256,7 +256,7 @@ static void test_confirmed_epoch_without_previous_marker_is_retriable(void **sta
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), 0);
 }
 
-static void test_batch_on_stopping_node_gets_retriable_error(void **state)
+TEST(test_batch_on_stopping_node_gets_retriable_error)
 {
     struct fixture *f = *state;
     broker_set_verifier(f->broker, NULL, NULL);
@@ -264,7 +264,7 @@ static void test_batch_on_stopping_node_gets_retriable_error(void **state)
 }
 
 /* The transaction could otherwise commit without a batch that the next leader lacks. */
-static void test_transactional_batch_without_acks_all_is_rejected(void **state)
+TEST(test_transactional_batch_without_acks_all_is_rejected)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -278,7 +278,7 @@ static void test_transactional_batch_without_acks_all_is_rejected(void **state)
     }
 }
 
-static void test_rejected_claim_of_another_id_does_not_fail_the_producer(void **state)
+TEST(test_rejected_claim_of_another_id_does_not_fail_the_producer)
 {
     struct fixture *f = *state;
     struct produce forged, own;
@@ -294,7 +294,7 @@ static void test_rejected_claim_of_another_id_does_not_fail_the_producer(void **
     assert_response(&own, 0, 0);
 }
 
-static void test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker(void **state)
+TEST(test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker)
 {
     struct fixture *f = *state;
     struct produce slow;
@@ -322,7 +322,7 @@ static void produce_when_joined(struct transaction_join_req *req, int status)
         produce(req->data, &joined_batch, &spec, ACKS_ALL);
 }
 
-static void test_join_lets_its_callback_propose_without_another_question(void **state)
+TEST(test_join_lets_its_callback_propose_without_another_question)
 {
     struct fixture *f = *state;
     struct transaction_join_req req = {.data = f, .claim = {"payments", PRODUCER, 0, false}};
@@ -342,7 +342,7 @@ static void on_joined(struct transaction_join_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_join_at_the_producer_limit_names_the_limit(void **state)
+TEST(test_join_at_the_producer_limit_names_the_limit)
 {
     struct fixture *f = *state;
     int status = 1;
@@ -355,7 +355,7 @@ static void test_join_at_the_producer_limit_names_the_limit(void **state)
     assert_non_null(strstr(req.message, "the limit producers"));
 }
 
-static void test_rejected_join_of_another_id_does_not_fail_the_producer(void **state)
+TEST(test_rejected_join_of_another_id_does_not_fail_the_producer)
 {
     struct fixture *f = *state;
     int forged_status = 1, own_status = 1;
@@ -373,7 +373,7 @@ static void test_rejected_join_of_another_id_does_not_fail_the_producer(void **s
 
 /* An offset commit may wait for its group's transition after the join. If its batch were then held, the next
  * transition could move the partition to a member that does not find the pending offset. */
-static void test_joined_batch_after_its_callback_is_rejected_instead_of_held(void **state)
+TEST(test_joined_batch_after_its_callback_is_rejected_instead_of_held)
 {
     struct fixture *f = *state;
     int status = 1;
@@ -392,7 +392,7 @@ static void test_joined_batch_after_its_callback_is_rejected_instead_of_held(voi
 /* ---- markers ---- */
 
 /* In version 1, a producer can have a marker written to any partition without sending a batch. */
-static void test_markers_of_unknown_producers_stop_above_the_limit(void **state)
+TEST(test_markers_of_unknown_producers_stop_above_the_limit)
 {
     enum { LIMIT = 16 };
     struct fixture *f = *state;
@@ -407,7 +407,7 @@ static void test_markers_of_unknown_producers_stop_above_the_limit(void **state)
     assert_int_equal(stable(f), partition_high_watermark(f->partition));
 }
 
-static void test_marker_names_first_offset_of_uncommitted_batch(void **state)
+TEST(test_marker_names_first_offset_of_uncommitted_batch)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -424,7 +424,7 @@ static void test_marker_names_first_offset_of_uncommitted_batch(void **state)
     assert_int_equal(partition_end_offset(f->partition), 5);
 }
 
-static void test_copy_of_lost_marker_fails_with_it(void **state)
+TEST(test_copy_of_lost_marker_fails_with_it)
 {
     struct fixture *f = *state;
     struct marking m, copy;
@@ -435,7 +435,7 @@ static void test_copy_of_lost_marker_fails_with_it(void **state)
     assert_int_equal(copy.status, ERR_OUTCOME_UNKNOWN);
 }
 
-static void test_late_marker_does_not_end_next_transaction_after_a_snapshot(void **state)
+TEST(test_late_marker_does_not_end_next_transaction_after_a_snapshot)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -449,7 +449,7 @@ static void test_late_marker_does_not_end_next_transaction_after_a_snapshot(void
     assert_int_equal(stable(f), 4);
 }
 
-static void test_marker_with_higher_epoch_fences_and_restarts_sequences(void **state)
+TEST(test_marker_with_higher_epoch_fences_and_restarts_sequences)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -460,7 +460,7 @@ static void test_marker_with_higher_epoch_fences_and_restarts_sequences(void **s
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), 0);
 }
 
-static void test_forced_abort_needs_an_open_transaction_of_its_epoch(void **state)
+TEST(test_forced_abort_needs_an_open_transaction_of_its_epoch)
 {
     struct fixture *f = *state;
     assert_int_equal(write_marker(f, marker_of(PRODUCER, 2, false, -1)), ERR_INVALID_TRANSACTION_STATE);
@@ -471,7 +471,7 @@ static void test_forced_abort_needs_an_open_transaction_of_its_epoch(void **stat
     assert_int_equal(stable(f), 2);
 }
 
-static void test_forced_abort_fences_the_epoch_but_not_its_successor(void **state)
+TEST(test_forced_abort_fences_the_epoch_but_not_its_successor)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 2, 0)), 0);
@@ -483,7 +483,7 @@ static void test_forced_abort_fences_the_epoch_but_not_its_successor(void **stat
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 3, 0)), 0);
 }
 
-static void test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0(void **state)
+TEST(test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -496,7 +496,7 @@ static void test_expiry_spares_open_transactions_and_version_2_still_needs_seque
     assert_int_equal(write_batch(f, spec_of(OTHER, 0, 5)), 0);
 }
 
-static void test_last_stable_offset_is_not_below_log_start_offset(void **state)
+TEST(test_last_stable_offset_is_not_below_log_start_offset)
 {
     struct fixture *f = *state;
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
@@ -514,7 +514,7 @@ static void on_fetched(struct fetch_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_read_overtaken_by_retention_is_not_served_without_its_aborts(void **state)
+TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts)
 {
     struct fixture *f = *state;
     int status = 1;
@@ -531,7 +531,7 @@ static void test_read_overtaken_by_retention_is_not_served_without_its_aborts(vo
 }
 
 /* A search for each batch would take quadratic time, because every transaction spans the later batches. */
-static void test_read_of_many_overlapping_aborts_searches_them_once(void **state)
+TEST(test_read_of_many_overlapping_aborts_searches_them_once)
 {
     enum { PRODUCERS = 20 };
     struct fixture *f = *state;
@@ -557,7 +557,7 @@ static void test_read_of_many_overlapping_aborts_searches_them_once(void **state
 }
 
 /* A consumer skips the batches of a listed producer until it receives the marker. */
-static void test_removed_range_keeps_the_marker_of_a_listed_transaction(void **state)
+TEST(test_removed_range_keeps_the_marker_of_a_listed_transaction)
 {
     struct fixture *f = *state;
     struct aborted_list aborted = {0};
@@ -594,7 +594,7 @@ static void test_removed_range_keeps_the_marker_of_a_listed_transaction(void **s
 }
 
 /* The set drops its runs below the log start offset. */
-static void test_read_overtaken_by_a_deletion_does_not_return_removed_records(void **state)
+TEST(test_read_overtaken_by_a_deletion_does_not_return_removed_records)
 {
     struct fixture *f = *state;
     int status = 1;
@@ -611,43 +611,4 @@ static void test_read_overtaken_by_a_deletion_does_not_return_removed_records(vo
     fake_group_release_reads(f->group);
     fixture_run(f);
     assert_int_equal(status, ERR_OFFSET_OUT_OF_RANGE);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(test_first_batch_waits_for_coordinator_and_holds_only_its_producer),
-        TEST(test_failed_verification_gives_all_held_batches_its_error),
-        TEST(test_marker_during_verification_repeats_the_question),
-        TEST(test_batch_ahead_of_previous_epochs_marker_needs_one_question),
-        TEST(test_new_term_fails_held_batches_and_ignores_the_response),
-        TEST(test_replica_stops_without_waiting_for_the_coordinator),
-        TEST(test_held_batches_beyond_the_limit_are_rejected_as_overload),
-        TEST(test_retry_of_stored_batch_is_a_duplicate_after_its_marker),
-        TEST(test_batches_outside_the_open_transaction_are_rejected),
-        TEST(test_confirmed_epoch_without_previous_marker_is_retriable),
-        TEST(test_batch_on_stopping_node_gets_retriable_error),
-        TEST(test_transactional_batch_without_acks_all_is_rejected),
-        TEST(test_rejected_claim_of_another_id_does_not_fail_the_producer),
-        TEST(test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker),
-        TEST(test_join_lets_its_callback_propose_without_another_question),
-        TEST(test_join_at_the_producer_limit_names_the_limit),
-        TEST(test_rejected_join_of_another_id_does_not_fail_the_producer),
-        TEST(test_joined_batch_after_its_callback_is_rejected_instead_of_held),
-        TEST(test_markers_of_unknown_producers_stop_above_the_limit),
-        TEST(test_marker_names_first_offset_of_uncommitted_batch),
-        TEST(test_copy_of_lost_marker_fails_with_it),
-        TEST(test_late_marker_does_not_end_next_transaction_after_a_snapshot),
-        TEST(test_marker_with_higher_epoch_fences_and_restarts_sequences),
-        TEST(test_forced_abort_needs_an_open_transaction_of_its_epoch),
-        TEST(test_forced_abort_fences_the_epoch_but_not_its_successor),
-        TEST(test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0),
-        TEST(test_last_stable_offset_is_not_below_log_start_offset),
-        TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts),
-        TEST(test_read_of_many_overlapping_aborts_searches_them_once),
-        TEST(test_read_overtaken_by_a_deletion_does_not_return_removed_records),
-        TEST(test_removed_range_keeps_the_marker_of_a_listed_transaction),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

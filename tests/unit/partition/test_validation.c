@@ -5,11 +5,9 @@
 #include "proto/error.h"
 #include "proto/util/memory.h"
 #include <lz4frame.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define NOW_MS INT64_C(1700000000000)
 
@@ -48,6 +46,8 @@ static int tear_down(void **state)
     free(t);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void configure(struct test *t, const char *name, const char *value)
 {
@@ -155,7 +155,7 @@ static void assert_reason(const struct test *t, const char *part)
 
 /* ---- the header ---- */
 
-static void test_valid_batch_is_stored_as_sent(void **state)
+TEST(test_valid_batch_is_stored_as_sent)
 {
     struct test *t = *state;
     add_record(t, 0, 100000);
@@ -167,7 +167,7 @@ static void test_valid_batch_is_stored_as_sent(void **state)
     }
 }
 
-static void test_wrong_max_timestamp_is_corrected_from_records(void **state)
+TEST(test_wrong_max_timestamp_is_corrected_from_records)
 {
     static const int64_t claimed[] = {-1, NOW_MS - 500, NOW_MS + 500, INT64_MAX, INT64_MIN};
     struct test *t = *state;
@@ -184,7 +184,7 @@ static void test_wrong_max_timestamp_is_corrected_from_records(void **state)
     }
 }
 
-static void test_attributes_reserved_for_broker_are_cleared(void **state)
+TEST(test_attributes_reserved_for_broker_are_cleared)
 {
     static const uint16_t bits[] = {0x08, 0x40, 0xff80 & ~BATCH_SKIP};
     struct test *t = *state;
@@ -196,7 +196,7 @@ static void test_attributes_reserved_for_broker_are_cleared(void **state)
     }
 }
 
-static void test_client_cannot_produce_a_skip(void **state)
+TEST(test_client_cannot_produce_a_skip)
 {
     struct test *t = *state;
     t->header.attributes = BATCH_SKIP | BATCH_SPARSE;
@@ -207,7 +207,7 @@ static void test_client_cannot_produce_a_skip(void **state)
 
 /* ---- timestamps ---- */
 
-static void test_client_cannot_set_a_time_fraction(void **state)
+TEST(test_client_cannot_set_a_time_fraction)
 {
     struct test *t = *state;
     t->header.attributes = BATCH_TIME_FRACTION;
@@ -220,7 +220,7 @@ static void test_client_cannot_set_a_time_fraction(void **state)
     }
 }
 
-static void test_batch_is_rejected_if_any_timestamp_exceeds_limit(void **state)
+TEST(test_batch_is_rejected_if_any_timestamp_exceeds_limit)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
@@ -245,7 +245,7 @@ static void test_batch_is_rejected_if_any_timestamp_exceeds_limit(void **state)
     assert_int_equal(send_records(t, BATCH_NONE), 0);
 }
 
-static void test_extreme_timestamps_are_accepted_when_no_limit_is_set(void **state)
+TEST(test_extreme_timestamps_are_accepted_when_no_limit_is_set)
 {
     struct test *t = *state;
     t->header.base_timestamp_ms = 0;
@@ -261,7 +261,7 @@ static void test_extreme_timestamps_are_accepted_when_no_limit_is_set(void **sta
 
 /* ---- records ---- */
 
-static void test_malformed_records_are_rejected_in_every_codec(void **state)
+TEST(test_malformed_records_are_rejected_in_every_codec)
 {
     static const struct {
         int32_t count;
@@ -292,7 +292,7 @@ static void test_malformed_records_are_rejected_in_every_codec(void **state)
     }
 }
 
-static void test_payload_with_missing_or_extra_bytes_is_rejected(void **state)
+TEST(test_payload_with_missing_or_extra_bytes_is_rejected)
 {
     struct test *t = *state;
     add_record(t, 0, 1000);
@@ -307,7 +307,7 @@ static void test_payload_with_missing_or_extra_bytes_is_rejected(void **state)
     }
 }
 
-static void test_records_over_decompression_limit_are_rejected(void **state)
+TEST(test_records_over_decompression_limit_are_rejected)
 {
     enum { RECORD_OVERHEAD = 13 };
     struct test *t = *state;
@@ -328,7 +328,7 @@ static void assert_made_portable(struct test *t, enum batch_codec codec)
     assert_stored(t, codec);
 }
 
-static void test_multiple_compression_frames_are_merged_into_one(void **state)
+TEST(test_multiple_compression_frames_are_merged_into_one)
 {
     static const enum batch_codec codecs[] = {BATCH_GZIP, BATCH_LZ4, BATCH_ZSTD};
     static const unsigned char skippable_frame[] = {0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0};
@@ -359,7 +359,7 @@ static void encode_lz4(struct test *t, LZ4F_frameInfo_t frame)
     assert_false(LZ4F_isError(t->payload.size));
 }
 
-static void test_linked_lz4_blocks_are_recompressed_as_independent_blocks(void **state)
+TEST(test_linked_lz4_blocks_are_recompressed_as_independent_blocks)
 {
     struct test *t = *state;
     add_record(t, 0, 200000);
@@ -373,7 +373,7 @@ static void test_linked_lz4_blocks_are_recompressed_as_independent_blocks(void *
     assert_int_equal(t->result.recompressed.size, 0);
 }
 
-static void test_snappy_stream_with_unknown_version_is_recompressed(void **state)
+TEST(test_snappy_stream_with_unknown_version_is_recompressed)
 {
     enum { VERSION_AT = 8 };
     struct test *t = *state;
@@ -383,7 +383,7 @@ static void test_snappy_stream_with_unknown_version_is_recompressed(void **state
     assert_made_portable(t, BATCH_SNAPPY);
 }
 
-static void test_zstd_frame_with_huge_window_is_recompressed(void **state)
+TEST(test_zstd_frame_with_huge_window_is_recompressed)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
@@ -398,7 +398,7 @@ static void test_zstd_frame_with_huge_window_is_recompressed(void **state)
 
 /* ---- compression.type ---- */
 
-static void test_compression_type_converts_every_codec(void **state)
+TEST(test_compression_type_converts_every_codec)
 {
     static const char *const types[] = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
     struct test *t = *state;
@@ -413,7 +413,7 @@ static void test_compression_type_converts_every_codec(void **state)
     }
 }
 
-static void test_higher_compression_level_produces_smaller_batch(void **state)
+TEST(test_higher_compression_level_produces_smaller_batch)
 {
     static const char *const cases[][4] = {{"gzip", "compression.gzip.level", "1", "-1"},
                                            {"lz4", "compression.lz4.level", "9", "17"},
@@ -433,7 +433,7 @@ static void test_higher_compression_level_produces_smaller_batch(void **state)
     }
 }
 
-static void test_max_message_bytes_applies_after_recompression(void **state)
+TEST(test_max_message_bytes_applies_after_recompression)
 {
     struct test *t = *state;
     add_record(t, 0, 10000);
@@ -444,7 +444,7 @@ static void test_max_message_bytes_applies_after_recompression(void **state)
     assert_reason(t, "after recompression");
 }
 
-static void test_record_without_key_is_rejected_on_compacted_topic(void **state)
+TEST(test_record_without_key_is_rejected_on_compacted_topic)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
@@ -466,7 +466,7 @@ static void assert_named(struct test *t, int status, uint32_t first, uint32_t se
     free(t->result.record_errors);
 }
 
-static void test_rejection_names_each_invalid_record(void **state)
+TEST(test_rejection_names_each_invalid_record)
 {
     struct test *t = *state;
     t->options.names_records = true;
@@ -498,7 +498,7 @@ static void add_record_with_headers(struct test *t, size_t count)
     memset(bytes_extend(&t->records, 2 * count), 0, 2 * count);
 }
 
-static void test_record_with_too_many_headers_is_rejected_only_from_client(void **state)
+TEST(test_record_with_too_many_headers_is_rejected_only_from_client)
 {
     struct test *t = *state;
     t->options.is_from_client = true;
@@ -512,7 +512,7 @@ static void test_record_with_too_many_headers_is_rejected_only_from_client(void 
     assert_int_equal(send_records(t, BATCH_NONE), 0);
 }
 
-static void test_record_beyond_the_decoding_limit_is_neither_stored_nor_read(void **state)
+TEST(test_record_beyond_the_decoding_limit_is_neither_stored_nor_read)
 {
     struct test *t = *state;
     struct batch_reader reader;
@@ -524,7 +524,7 @@ static void test_record_beyond_the_decoding_limit_is_neither_stored_nor_read(voi
     batch_reader_close(&reader);
 }
 
-static void test_compressed_record_larger_than_any_message_needs_max_message_bytes(void **state)
+TEST(test_compressed_record_larger_than_any_message_needs_max_message_bytes)
 {
     struct test *t = *state;
     t->options.is_from_client = true;
@@ -544,7 +544,7 @@ static void visit_nothing(struct record_visitor *visitor, uint32_t index, const 
     (void)record;
 }
 
-static void test_validation_gives_up_beyond_its_memory(void **state)
+TEST(test_validation_gives_up_beyond_its_memory)
 {
     enum { SIZE = 100 * 1000 };
     struct test *t = *state;
@@ -559,7 +559,7 @@ static void test_validation_gives_up_beyond_its_memory(void **state)
     assert_int_equal(send_records(t, BATCH_LZ4), VALIDATION_GAVE_UP);
 }
 
-static void test_batch_beyond_the_memory_of_a_job_is_rejected(void **state)
+TEST(test_batch_beyond_the_memory_of_a_job_is_rejected)
 {
     enum { SIZE = 9 << 20 };
     struct test *t = *state;
@@ -576,37 +576,4 @@ static void test_batch_beyond_the_memory_of_a_job_is_rejected(void **state)
     assert_non_null(strstr(t->error.message, "memory-bytes"));
     t->options.is_from_client = false;
     assert_int_equal(send_records(t, BATCH_ZSTD), 0);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_valid_batch_is_stored_as_sent),
-        TEST(test_wrong_max_timestamp_is_corrected_from_records),
-        TEST(test_attributes_reserved_for_broker_are_cleared),
-        TEST(test_client_cannot_produce_a_skip),
-        TEST(test_client_cannot_set_a_time_fraction),
-        TEST(test_batch_is_rejected_if_any_timestamp_exceeds_limit),
-        TEST(test_extreme_timestamps_are_accepted_when_no_limit_is_set),
-        TEST(test_malformed_records_are_rejected_in_every_codec),
-        TEST(test_payload_with_missing_or_extra_bytes_is_rejected),
-        TEST(test_records_over_decompression_limit_are_rejected),
-        TEST(test_multiple_compression_frames_are_merged_into_one),
-        TEST(test_linked_lz4_blocks_are_recompressed_as_independent_blocks),
-        TEST(test_snappy_stream_with_unknown_version_is_recompressed),
-        TEST(test_zstd_frame_with_huge_window_is_recompressed),
-        TEST(test_record_without_key_is_rejected_on_compacted_topic),
-        TEST(test_rejection_names_each_invalid_record),
-        TEST(test_record_with_too_many_headers_is_rejected_only_from_client),
-        TEST(test_record_beyond_the_decoding_limit_is_neither_stored_nor_read),
-        TEST(test_compressed_record_larger_than_any_message_needs_max_message_bytes),
-        TEST(test_validation_gives_up_beyond_its_memory),
-        TEST(test_batch_beyond_the_memory_of_a_job_is_rejected),
-        TEST(test_compression_type_converts_every_codec),
-        TEST(test_higher_compression_level_produces_smaller_batch),
-        TEST(test_max_message_bytes_applies_after_recompression),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

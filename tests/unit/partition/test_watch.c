@@ -2,11 +2,9 @@
  * partition. */
 #include "tests/unit/partition/helper_partition.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct watcher {
     struct partition_watcher watcher;
@@ -34,7 +32,9 @@ static void watch(struct fixture *f, struct watcher *t)
     assert_int_equal(partition_watch(f->partition, &t->watcher, on_moved), 0);
 }
 
-static void test_watcher_is_notified_once_per_iteration(void **state)
+TEST_FIXTURE(fixture_setup, fixture_teardown);
+
+TEST(test_watcher_is_notified_once_per_iteration)
 {
     struct fixture *f = *state;
     struct watcher a, b;
@@ -60,7 +60,7 @@ static void test_watcher_is_notified_once_per_iteration(void **state)
 
 /* Notifications are spread over several loop iterations, starting with the watchers that have waited
  * longest. */
-static void test_many_watchers_are_notified_over_several_iterations(void **state)
+TEST(test_many_watchers_are_notified_over_several_iterations)
 {
     struct fixture *f = *state;
     enum { WATCHERS = 2500, PER_ITERATION = 1000 };
@@ -83,7 +83,7 @@ static void test_many_watchers_are_notified_over_several_iterations(void **state
     free(w);
 }
 
-static void test_unwatch_inside_callback_stops_notifications(void **state)
+TEST(test_unwatch_inside_callback_stops_notifications)
 {
     struct fixture *f = *state;
     struct watcher a, b, c;
@@ -100,7 +100,7 @@ static void test_unwatch_inside_callback_stops_notifications(void **state)
     partition_unwatch(&a.watcher);
 }
 
-static void test_leadership_loss_removes_watcher(void **state)
+TEST(test_leadership_loss_removes_watcher)
 {
     struct fixture *f = *state;
     struct watcher a;
@@ -117,7 +117,7 @@ static void test_leadership_loss_removes_watcher(void **state)
     assert_int_equal(a.moved + a.ended, 1);
 }
 
-static void test_leadership_loss_fails_watchers_over_several_iterations(void **state)
+TEST(test_leadership_loss_fails_watchers_over_several_iterations)
 {
     struct fixture *f = *state;
     enum { WATCHERS = 2500, PER_ITERATION = 1000 };
@@ -134,7 +134,7 @@ static void test_leadership_loss_fails_watchers_over_several_iterations(void **s
     free(w);
 }
 
-static void test_partition_stop_removes_watcher(void **state)
+TEST(test_partition_stop_removes_watcher)
 {
     struct fixture *f = *state;
     struct watcher a;
@@ -143,7 +143,7 @@ static void test_partition_stop_removes_watcher(void **state)
     assert_int_equal(a.ended, 1);
 }
 
-static void test_partition_stop_fails_watchers_over_several_iterations(void **state)
+TEST(test_partition_stop_fails_watchers_over_several_iterations)
 {
     struct fixture *f = *state;
     enum { WATCHERS = 1500, PER_ITERATION = 1000 };
@@ -156,20 +156,4 @@ static void test_partition_stop_fails_watchers_over_several_iterations(void **st
     fake_env_advance(&f->env, 1);
     assert_int_equal(w[WATCHERS - 1].ended, 1);
     free(w);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, fixture_setup, fixture_teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_watcher_is_notified_once_per_iteration),
-        TEST(test_many_watchers_are_notified_over_several_iterations),
-        TEST(test_unwatch_inside_callback_stops_notifications),
-        TEST(test_leadership_loss_removes_watcher),
-        TEST(test_leadership_loss_fails_watchers_over_several_iterations),
-        TEST(test_partition_stop_removes_watcher),
-        TEST(test_partition_stop_fails_watchers_over_several_iterations),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,18 +2,18 @@
 #include "proto/arena.h"
 #include "proto/schema/client.pb-c.h"
 #include "proto/util/sanitizer.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tests/runner/c_test.h"
+
 enum { LIMIT = 64 * 1024 };
 
-static void test_allocations_are_aligned_and_do_not_overlap(void **state)
+TEST(test_allocations_are_aligned_and_do_not_overlap)
 {
-    (void)state;
     struct arena a;
     unsigned char *chunks[200];
 
@@ -30,9 +30,8 @@ static void test_allocations_are_aligned_and_do_not_overlap(void **state)
     arena_close(&a);
 }
 
-static void test_allocation_beyond_limit_fails(void **state)
+TEST(test_allocation_beyond_limit_fails)
 {
-    (void)state;
     struct arena a;
 
     arena_init(&a, LIMIT);
@@ -48,9 +47,8 @@ static void test_allocation_beyond_limit_fails(void **state)
     assert_int_equal(a.allocated_bytes, 0);
 }
 
-static void test_reset_keeps_one_small_block(void **state)
+TEST(test_reset_keeps_one_small_block)
 {
-    (void)state;
     struct arena a;
 
     arena_init(&a, LIMIT);
@@ -63,9 +61,8 @@ static void test_reset_keeps_one_small_block(void **state)
     arena_close(&a);
 }
 
-static void test_strndup_returns_terminated_copy(void **state)
+TEST(test_strndup_returns_terminated_copy)
 {
-    (void)state;
     struct arena a;
 
     arena_init(&a, LIMIT);
@@ -75,9 +72,8 @@ static void test_strndup_returns_terminated_copy(void **state)
     arena_close(&a);
 }
 
-static void test_protobuf_message_unpacks_into_arena(void **state)
+TEST(test_protobuf_message_unpacks_into_arena)
 {
-    (void)state;
     struct arena a;
     char *names[] = {"orders", "payments"};
     Flotilla__MetadataRequest request = FLOTILLA__METADATA_REQUEST__INIT;
@@ -97,9 +93,8 @@ static void test_protobuf_message_unpacks_into_arena(void **state)
 }
 
 /* Each of a million sub-messages takes 2 bytes on the wire and about 100 in memory. */
-static void test_message_expanding_beyond_limit_is_rejected(void **state)
+TEST(test_message_expanding_beyond_limit_is_rejected)
 {
-    (void)state;
     enum { SIZE = 2000000, OFFSETS_FIELD = 0x12 };
     struct arena a;
     unsigned char *bomb = calloc(1, SIZE);
@@ -127,9 +122,8 @@ static bool write_is_detected(volatile unsigned char *byte)
     return status != 0;
 }
 
-static void test_sanitizer_detects_access_outside_allocations(void **state)
+TEST(test_sanitizer_detects_access_outside_allocations)
 {
-    (void)state;
     static const size_t sizes[] = {5, alignof(max_align_t), LIMIT / 4 + 1};
     struct arena a;
     if (!HAS_ADDRESS_SANITIZER)
@@ -145,18 +139,4 @@ static void test_sanitizer_detects_access_outside_allocations(void **state)
         assert_true(write_is_detected(first));
     }
     arena_close(&a);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_allocations_are_aligned_and_do_not_overlap),
-        cmocka_unit_test(test_allocation_beyond_limit_fails),
-        cmocka_unit_test(test_reset_keeps_one_small_block),
-        cmocka_unit_test(test_strndup_returns_terminated_copy),
-        cmocka_unit_test(test_protobuf_message_unpacks_into_arena),
-        cmocka_unit_test(test_message_expanding_beyond_limit_is_rejected),
-        cmocka_unit_test(test_sanitizer_detects_access_outside_allocations),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,12 @@
 /* Tests the exponential backoff. */
 #include "proto/util/backoff.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_delay_doubles_up_to_its_limit(void **state)
+TEST(test_delay_doubles_up_to_its_limit)
 {
     static const uint64_t expected[] = {50, 100, 200, 400, 401, 401};
     uint64_t delay = 0;
-    (void)state;
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {
         delay = backoff_next(50, 401, delay);
         assert_int_equal(delay, expected[i]);
@@ -18,21 +14,11 @@ static void test_delay_doubles_up_to_its_limit(void **state)
     }
 }
 
-static void test_extreme_arguments_do_not_overflow(void **state)
+TEST(test_extreme_arguments_do_not_overflow)
 {
-    (void)state;
     assert_int_equal(backoff_delay(2, 1000, 63), 1000);
     assert_int_equal(backoff_delay(1, 1000, 64), 1000);
     assert_int_equal(backoff_delay(0, 1000, UINT64_MAX), 0);
     assert_int_equal(backoff_next(2000, 1000, 0), 1000);
     assert_int_equal(backoff_next(1, UINT64_MAX, UINT64_MAX - 1), UINT64_MAX);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delay_doubles_up_to_its_limit),
-        cmocka_unit_test(test_extreme_arguments_do_not_overflow),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

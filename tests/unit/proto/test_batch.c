@@ -1,9 +1,10 @@
 /* Tests building, validating and reading record batches. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 enum { CRC_COVERS_FROM = 21, LEADER_EPOCH_AT = 12, MAGIC_AT = 16 };
 
@@ -25,7 +26,9 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_builder_makes_valid_batch_with_each_codec(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(test_builder_makes_valid_batch_with_each_codec)
 {
     struct bytes *batch = *state;
 
@@ -47,7 +50,7 @@ static void test_builder_makes_valid_batch_with_each_codec(void **state)
     }
 }
 
-static void test_incompressible_batch_stays_uncompressed(void **state)
+TEST(test_incompressible_batch_stays_uncompressed)
 {
     struct bytes *batch = *state;
 
@@ -61,7 +64,7 @@ static void test_incompressible_batch_stays_uncompressed(void **state)
     }
 }
 
-static void test_builder_appends_valid_batch_after_reset(void **state)
+TEST(test_builder_appends_valid_batch_after_reset)
 {
     struct bytes *batch = *state;
     struct batch_options options = {BATCH_ZSTD, 0, 77, 3, 1000, 0};
@@ -86,7 +89,7 @@ static void test_builder_appends_valid_batch_after_reset(void **state)
     batch_builder_close(&b);
 }
 
-static void test_builder_produces_same_bytes_with_both_finish_functions(void **state)
+TEST(test_builder_produces_same_bytes_with_both_finish_functions)
 {
     struct bytes *batch = *state;
     struct bytes into;
@@ -113,7 +116,7 @@ static void test_builder_produces_same_bytes_with_both_finish_functions(void **s
     batch_builder_close(&b);
 }
 
-static void test_batch_size_matches_builder_estimates(void **state)
+TEST(test_batch_size_matches_builder_estimates)
 {
     struct bytes *batch = *state;
     const struct record_header headers[] = {{"k", 1, NULL, 0}, {"", 0, (const unsigned char *)"value", 5}};
@@ -134,7 +137,7 @@ static void test_batch_size_matches_builder_estimates(void **state)
 
 /* Tries every wrong value of every byte. Each must be detected by the CRC or a header check, except in the
  * fields that the leader overwrites. */
-static void test_corruption_of_any_byte_is_detected(void **state)
+TEST(test_corruption_of_any_byte_is_detected)
 {
     struct bytes *batch = *state;
 
@@ -153,7 +156,7 @@ static void test_corruption_of_any_byte_is_detected(void **state)
     }
 }
 
-static void test_truncation_at_any_byte_is_detected(void **state)
+TEST(test_truncation_at_any_byte_is_detected)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -172,7 +175,7 @@ static void test_truncation_at_any_byte_is_detected(void **state)
     assert_int_equal(batch_check(batch), ERR_CORRUPT);
 }
 
-static void test_header_with_invalid_length_or_magic_is_rejected(void **state)
+TEST(test_header_with_invalid_length_or_magic_is_rejected)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -218,7 +221,7 @@ static void assert_rejected(struct bytes *batch, size_t at, size_t width, uint64
     bytes_close(&copy);
 }
 
-static void test_invalid_header_with_valid_crc_is_rejected(void **state)
+TEST(test_invalid_header_with_valid_crc_is_rejected)
 {
     struct bytes *batch = *state;
 
@@ -234,7 +237,7 @@ static void test_invalid_header_with_valid_crc_is_rejected(void **state)
     assert_rejected(batch, 23, 4, (uint64_t)-1, "record count and last offset delta disagree");
 }
 
-static void test_record_count_mismatch_is_rejected(void **state)
+TEST(test_record_count_mismatch_is_rejected)
 {
     struct bytes *batch = *state;
 
@@ -251,7 +254,7 @@ static void test_record_count_mismatch_is_rejected(void **state)
 
 /* Corrupts the records and recomputes the CRC. The parser may accept or reject them, but must not read out of
  * bounds. */
-static void test_corrupt_records_cause_no_out_of_bounds_read(void **state)
+TEST(test_corrupt_records_cause_no_out_of_bounds_read)
 {
     struct bytes *batch = *state;
     int rejected = 0;
@@ -272,7 +275,7 @@ static void test_corrupt_records_cause_no_out_of_bounds_read(void **state)
     assert_true(rejected > 1000);
 }
 
-static void test_setting_offset_and_epoch_keeps_crc_valid(void **state)
+TEST(test_setting_offset_and_epoch_keeps_crc_valid)
 {
     struct bytes *batch = *state;
     struct batch_header h;
@@ -295,7 +298,7 @@ static void test_setting_offset_and_epoch_keeps_crc_valid(void **state)
     batch_reader_close(&r);
 }
 
-static void test_log_append_time_overrides_record_timestamps(void **state)
+TEST(test_log_append_time_overrides_record_timestamps)
 {
     struct bytes *batch = *state;
     struct batch_reader r;
@@ -313,7 +316,7 @@ static void test_log_append_time_overrides_record_timestamps(void **state)
 }
 
 /* Compaction leaves gaps in the offset deltas and may remove the last record. */
-static void test_compacted_batch_keeps_record_offsets(void **state)
+TEST(test_compacted_batch_keeps_record_offsets)
 {
     struct bytes *batch = *state;
     const unsigned char records[] = {0x0c, 0, 0, 0x02, 0x01, 0x01, 0, 0x0c, 0, 0, 0x08, 0x01, 0x01, 0};
@@ -338,7 +341,7 @@ static void test_compacted_batch_keeps_record_offsets(void **state)
     assert_int_equal(batch_walk(batch), ERR_CORRUPT);
 }
 
-static void test_reader_reads_next_batch_after_reset(void **state)
+TEST(test_reader_reads_next_batch_after_reset)
 {
     struct bytes *batch = *state;
     struct batch_reader r = {0};
@@ -358,38 +361,12 @@ static void test_reader_reads_next_batch_after_reset(void **state)
     batch_reader_close(&r);
 }
 
-static void test_codec_names_round_trip(void **state)
+TEST_WITH(test_codec_names_round_trip, NULL, NULL)
 {
-    (void)state;
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++)
         assert_int_equal(batch_codec_parse(batch_codec_name((enum batch_codec)codec)), codec);
     assert_string_equal(batch_codec_name(BATCH_ZSTD), "zstd");
     assert_string_equal(batch_codec_name((enum batch_codec)5), "unknown");
     assert_int_equal(batch_codec_parse("brotli"), -1);
     assert_int_equal(batch_codec_parse(""), -1);
-}
-
-#define BATCH_TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        BATCH_TEST(test_builder_makes_valid_batch_with_each_codec),
-        BATCH_TEST(test_incompressible_batch_stays_uncompressed),
-        BATCH_TEST(test_builder_appends_valid_batch_after_reset),
-        BATCH_TEST(test_builder_produces_same_bytes_with_both_finish_functions),
-        BATCH_TEST(test_batch_size_matches_builder_estimates),
-        BATCH_TEST(test_corruption_of_any_byte_is_detected),
-        BATCH_TEST(test_truncation_at_any_byte_is_detected),
-        BATCH_TEST(test_header_with_invalid_length_or_magic_is_rejected),
-        BATCH_TEST(test_invalid_header_with_valid_crc_is_rejected),
-        BATCH_TEST(test_record_count_mismatch_is_rejected),
-        BATCH_TEST(test_corrupt_records_cause_no_out_of_bounds_read),
-        BATCH_TEST(test_setting_offset_and_epoch_keeps_crc_valid),
-        BATCH_TEST(test_log_append_time_overrides_record_timestamps),
-        BATCH_TEST(test_compacted_batch_keeps_record_offsets),
-        BATCH_TEST(test_reader_reads_next_batch_after_reset),
-        cmocka_unit_test(test_codec_names_round_trip),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

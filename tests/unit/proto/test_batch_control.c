@@ -1,7 +1,8 @@
 /* Tests encoding and decoding control batches. */
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 static struct batch_control example(void)
 {
@@ -15,9 +16,8 @@ static struct batch_control example(void)
     };
 }
 
-static void test_decode_after_encode_returns_same_fields(void **state)
+TEST(test_decode_after_encode_returns_same_fields)
 {
-    (void)state;
     struct batch_control in = example();
     struct batch_control out;
     struct batch_header h;
@@ -46,9 +46,8 @@ static void test_decode_after_encode_returns_same_fields(void **state)
     bytes_close(&b);
 }
 
-static void test_control_batch_with_empty_payload_is_accepted(void **state)
+TEST(test_control_batch_with_empty_payload_is_accepted)
 {
-    (void)state;
     struct batch_control in = {.type = BATCH_CONTROL_BARRIER, .index = 1, .term = 1};
     struct batch_control out;
     struct bytes b;
@@ -61,9 +60,8 @@ static void test_control_batch_with_empty_payload_is_accepted(void **state)
     bytes_close(&b);
 }
 
-static void test_corruption_of_any_byte_is_detected(void **state)
+TEST(test_corruption_of_any_byte_is_detected)
 {
-    (void)state;
     struct batch_control control = example();
     struct batch_header h;
     struct bytes b;
@@ -81,9 +79,8 @@ static void test_corruption_of_any_byte_is_detected(void **state)
     bytes_close(&b);
 }
 
-static void test_log_start_command_accepts_only_offsets_in_range(void **state)
+TEST(test_log_start_command_accepts_only_offsets_in_range)
 {
-    (void)state;
     static const struct {
         int64_t offset;
         int status;
@@ -105,9 +102,8 @@ static void test_log_start_command_accepts_only_offsets_in_range(void **state)
     }
 }
 
-static void test_malformed_control_batch_is_rejected(void **state)
+TEST(test_malformed_control_batch_is_rejected)
 {
-    (void)state;
     static const struct {
         size_t at;
         uint16_t value;
@@ -128,9 +124,8 @@ static void test_malformed_control_batch_is_rejected(void **state)
     }
 }
 
-static void test_truncated_control_batch_is_rejected(void **state)
+TEST(test_truncated_control_batch_is_rejected)
 {
-    (void)state;
     struct batch_control control = {.type = BATCH_CONTROL_BARRIER, .index = 1, .term = 1};
     struct bytes b;
 
@@ -147,9 +142,8 @@ static void test_truncated_control_batch_is_rejected(void **state)
     bytes_close(&b);
 }
 
-static void test_control_batch_has_no_records_and_fails_client_validation(void **state)
+TEST(test_control_batch_has_no_records_and_fails_client_validation)
 {
-    (void)state;
     struct batch_control control = example();
     struct bytes b;
 
@@ -160,9 +154,8 @@ static void test_control_batch_has_no_records_and_fails_client_validation(void *
     bytes_close(&b);
 }
 
-static void test_data_batch_cannot_be_decoded_as_control_batch(void **state)
+TEST(test_data_batch_cannot_be_decoded_as_control_batch)
 {
-    (void)state;
     struct batch_control control;
     struct bytes b;
 
@@ -172,7 +165,7 @@ static void test_data_batch_cannot_be_decoded_as_control_batch(void **state)
     bytes_close(&b);
 }
 
-static void test_gap_decodes_only_if_it_advances(void **state)
+TEST(test_gap_decodes_only_if_it_advances)
 {
     static const struct {
         uint64_t end_index;
@@ -181,7 +174,6 @@ static void test_gap_decodes_only_if_it_advances(void **state)
     } cases[] = {{8, 100, true}, {900, 5000, true},        {7, 100, false},      {6, 200, false},
                  {8, 99, false}, {UINT64_MAX, 100, false}, {8, INT64_MAX, false}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct batch_gap gap = {7, cases[i].end_index, 3, 100, cases[i].end_offset};
         struct batch_gap decoded;
@@ -198,9 +190,8 @@ static void test_gap_decodes_only_if_it_advances(void **state)
     }
 }
 
-static void test_unknown_type_is_accepted_only_with_its_checksum(void **state)
+TEST(test_unknown_type_is_accepted_only_with_its_checksum)
 {
-    (void)state;
     struct batch_control control = {.type = (enum batch_control_type)0x100, .index = 1, .term = 1};
     struct bytes b = {0};
 
@@ -209,21 +200,4 @@ static void test_unknown_type_is_accepted_only_with_its_checksum(void **state)
     b.data[BATCH_HEADER_SIZE] ^= 0x80;
     assert_int_equal(batch_control_decode(b.data, b.size, &control), ERR_CORRUPT);
     bytes_close(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_gap_decodes_only_if_it_advances),
-        cmocka_unit_test(test_decode_after_encode_returns_same_fields),
-        cmocka_unit_test(test_control_batch_with_empty_payload_is_accepted),
-        cmocka_unit_test(test_corruption_of_any_byte_is_detected),
-        cmocka_unit_test(test_log_start_command_accepts_only_offsets_in_range),
-        cmocka_unit_test(test_malformed_control_batch_is_rejected),
-        cmocka_unit_test(test_truncated_control_batch_is_rejected),
-        cmocka_unit_test(test_control_batch_has_no_records_and_fails_client_validation),
-        cmocka_unit_test(test_data_batch_cannot_be_decoded_as_control_batch),
-        cmocka_unit_test(test_unknown_type_is_accepted_only_with_its_checksum),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

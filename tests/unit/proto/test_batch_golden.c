@@ -1,9 +1,10 @@
 /* Tests against batches that a Kafka client built (tests/golden/README.md). */
 #include "proto/codec.h"
 #include "tests/unit/proto/helper_batch.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 enum { RECORDS = 50 };
 static const int64_t base_timestamp_ms = 1700000000000;
@@ -119,9 +120,8 @@ static void assert_golden(const char *name, enum batch_codec codec, int count)
     bytes_close(&batch);
 }
 
-static void test_batches_from_kafka_client_are_decoded(void **state)
+TEST(test_batches_from_kafka_client_are_decoded)
 {
-    (void)state;
     assert_golden("none", BATCH_NONE, RECORDS);
     assert_golden("gzip", BATCH_GZIP, RECORDS);
     assert_golden("snappy_xerial", BATCH_SNAPPY, RECORDS);
@@ -167,9 +167,8 @@ static void assert_same_bytes(const char *name, const struct batch_options *opti
     bytes_close(&theirs);
 }
 
-static void test_builder_output_matches_kafka_client(void **state)
+TEST(test_builder_output_matches_kafka_client)
 {
-    (void)state;
     struct batch_options plain = batch_plain_options(BATCH_NONE);
     struct batch_options idempotent = {BATCH_NONE, 0, 4711, 3, 2147483600, 0};
 
@@ -178,9 +177,8 @@ static void test_builder_output_matches_kafka_client(void **state)
     assert_same_bytes("idempotent", &idempotent, RECORDS);
 }
 
-static void test_producer_fields_from_kafka_client_are_decoded(void **state)
+TEST(test_producer_fields_from_kafka_client_are_decoded)
 {
-    (void)state;
     struct bytes batch;
     struct batch_header h;
 
@@ -191,14 +189,4 @@ static void test_producer_fields_from_kafka_client_are_decoded(void **state)
     assert_int_equal(h.producer_epoch, 3);
     assert_int_equal(h.base_sequence, 2147483600);
     bytes_close(&batch);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_batches_from_kafka_client_are_decoded),
-        cmocka_unit_test(test_builder_output_matches_kafka_client),
-        cmocka_unit_test(test_producer_fields_from_kafka_client_are_decoded),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

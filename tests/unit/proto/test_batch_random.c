@@ -1,9 +1,10 @@
 /* Tests that random records survive a round trip through the builder, each codec and the reader. */
 #include "tests/unit/proto/helper_batch.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 enum { ROUNDS = 300, MAX_RECORDS = 60, MAX_HEADERS = 4, POOL_SIZE = 4096 };
 
@@ -82,9 +83,8 @@ static void assert_batch_is(const struct bytes *batch, const struct sample *samp
     batch_reader_close(&r);
 }
 
-static void test_random_records_survive_round_trip(void **state)
+TEST(test_random_records_survive_round_trip)
 {
-    (void)state;
     static struct sample samples[MAX_RECORDS];
     static unsigned char pool[POOL_SIZE];
     struct prng p;
@@ -114,12 +114,4 @@ static void test_random_records_survive_round_trip(void **state)
     }
     bytes_close(&batch);
     batch_builder_close(&b);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_records_survive_round_trip),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,8 @@
 /* Tests the byte buffer, the reader and varints. */
 #include "proto/bytes.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
+
+#include "tests/runner/c_test.h"
 
 static const struct {
     int64_t value;
@@ -30,9 +31,8 @@ static void put_varint(struct bytes *b, int64_t value)
     b->size = (size_t)(varint_store(b->data + b->size, value) - b->data);
 }
 
-static void test_varint_encoding_matches_known_bytes(void **state)
+TEST(test_varint_encoding_matches_known_bytes)
 {
-    (void)state;
     for (size_t i = 0; i < VARINT_COUNT; i++) {
         struct bytes b;
         struct reader r;
@@ -50,9 +50,8 @@ static void test_varint_encoding_matches_known_bytes(void **state)
     }
 }
 
-static void test_random_varints_survive_round_trip(void **state)
+TEST(test_random_varints_survive_round_trip)
 {
-    (void)state;
     struct prng p;
     struct bytes b;
 
@@ -72,9 +71,8 @@ static void test_random_varints_survive_round_trip(void **state)
     bytes_close(&b);
 }
 
-static void test_truncated_varint_is_rejected(void **state)
+TEST(test_truncated_varint_is_rejected)
 {
-    (void)state;
     for (size_t i = 0; i < VARINT_COUNT; i++) {
         for (size_t size = 0; size < varints[i].size; size++) {
             struct reader r;
@@ -85,9 +83,8 @@ static void test_truncated_varint_is_rejected(void **state)
     }
 }
 
-static void test_varint_over_64_bits_is_rejected(void **state)
+TEST(test_varint_over_64_bits_is_rejected)
 {
-    (void)state;
     const unsigned char too_big[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02};
     const unsigned char endless[] = {0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x00};
     struct reader r;
@@ -100,9 +97,8 @@ static void test_varint_over_64_bits_is_rejected(void **state)
     assert_true(r.failed);
 }
 
-static void test_reader_stays_failed_after_first_error(void **state)
+TEST(test_reader_stays_failed_after_first_error)
 {
-    (void)state;
     const unsigned char data[] = {1, 2, 3};
     struct reader r;
 
@@ -116,9 +112,8 @@ static void test_reader_stays_failed_after_first_error(void **state)
     assert_true(r.failed);
 }
 
-static void test_reader_fails_only_past_end_of_input(void **state)
+TEST(test_reader_fails_only_past_end_of_input)
 {
-    (void)state;
     struct bytes b;
     struct reader r;
 
@@ -144,9 +139,8 @@ static void test_reader_fails_only_past_end_of_input(void **state)
     bytes_close(&b);
 }
 
-static void test_unaligned_loads_and_stores_keep_byte_order(void **state)
+TEST(test_unaligned_loads_and_stores_keep_byte_order)
 {
-    (void)state;
     unsigned char data[16];
 
     for (size_t at = 0; at < 8; at++) {
@@ -163,9 +157,8 @@ static void test_unaligned_loads_and_stores_keep_byte_order(void **state)
     }
 }
 
-static void test_buffer_growth_preserves_contents(void **state)
+TEST(test_buffer_growth_preserves_contents)
 {
-    (void)state;
     struct bytes b;
 
     bytes_init(&b);
@@ -179,19 +172,4 @@ static void test_buffer_growth_preserves_contents(void **state)
     assert_int_equal(b.capacity, capacity);
     bytes_close(&b);
     assert_null(b.data);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_varint_encoding_matches_known_bytes),
-        cmocka_unit_test(test_random_varints_survive_round_trip),
-        cmocka_unit_test(test_truncated_varint_is_rejected),
-        cmocka_unit_test(test_varint_over_64_bits_is_rejected),
-        cmocka_unit_test(test_reader_stays_failed_after_first_error),
-        cmocka_unit_test(test_reader_fails_only_past_end_of_input),
-        cmocka_unit_test(test_unaligned_loads_and_stores_keep_byte_order),
-        cmocka_unit_test(test_buffer_growth_preserves_contents),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

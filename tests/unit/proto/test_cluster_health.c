@@ -1,10 +1,8 @@
 /* Tests how the nodes' status reports are merged. */
 #include "proto/cluster_health.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -15,9 +13,8 @@ static Flotilla__ClusterStatusResponse statuses[NODES];
 static struct health_report reports[NODES];
 static json_t *result;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < NODES; i++) {
         for (uint32_t k = 0; k < NODES; k++) {
             flotilla__node_info__init(&infos[i][k]);
@@ -38,12 +35,13 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     json_decref(result);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static const char *problem_text(size_t index, const char *name)
 {
@@ -51,9 +49,8 @@ static const char *problem_text(size_t index, const char *name)
         json_object_get(json_array_get(json_object_get(result, "problems"), index), name));
 }
 
-static void test_health_without_report_of_running_leader_has_no_total(void **state)
+TEST(test_health_without_report_of_running_leader_has_no_total)
 {
-    (void)state;
     statuses[0].under_replicated = 1;
     reports[2].status = NULL;
     result = cluster_health_describe(reports, NODES, true);
@@ -64,9 +61,8 @@ static void test_health_without_report_of_running_leader_has_no_total(void **sta
     assert_string_equal(problem_text(1, "code"), "under_replicated");
 }
 
-static void test_core_that_one_node_cannot_reach_is_a_link_problem(void **state)
+TEST(test_core_that_one_node_cannot_reach_is_a_link_problem)
 {
-    (void)state;
     views[0][2].unreachable_cores = 1;
     result = cluster_health_describe(reports, NODES, false);
     assert_string_equal(problem_text(0, "message"),
@@ -74,10 +70,9 @@ static void test_core_that_one_node_cannot_reach_is_a_link_problem(void **state)
     assert_null(problem_text(1, "code"));
 }
 
-static void test_standby_is_not_advised_to_raise_its_level(void **state)
+TEST(test_standby_is_not_advised_to_raise_its_level)
 {
     static char role[] = "standby";
-    (void)state;
     for (size_t i = 0; i < NODES; i++) {
         statuses[i].role = role;
         statuses[i].feature_level = 1;
@@ -91,9 +86,8 @@ static void test_standby_is_not_advised_to_raise_its_level(void **state)
     assert_null(problem_text(0, "code"));
 }
 
-static void test_health_without_metadata_has_no_counts(void **state)
+TEST(test_health_without_metadata_has_no_counts)
 {
-    (void)state;
     for (size_t i = 0; i < NODES; i++)
         statuses[i].metadata_missing = true;
     result = cluster_health_describe(reports, NODES, false);
@@ -103,9 +97,8 @@ static void test_health_without_metadata_has_no_counts(void **state)
     assert_null(json_object_get(json_array_get(json_object_get(result, "nodes"), 0), "leaders"));
 }
 
-static void test_health_prefers_report_of_node_that_knows_the_controller(void **state)
+TEST(test_health_prefers_report_of_node_that_knows_the_controller)
 {
-    (void)state;
     statuses[0].controller_id = 0;
     statuses[0].leaderless = NODES;
     infos[0][1].alive = false;
@@ -128,16 +121,14 @@ static const char *describe_cut_off_node(uint32_t cluster_level)
     return problem_text(statuses[0].n_problems, "message");
 }
 
-static void test_node_that_is_too_old_is_no_network_fault(void **state)
+TEST(test_node_that_is_too_old_is_no_network_fault)
 {
-    (void)state;
     assert_non_null(strstr(describe_cut_off_node(2), "too old"));
 }
 
-static void test_node_is_too_old_once_an_upgrade_has_begun(void **state)
+TEST(test_node_is_too_old_once_an_upgrade_has_begun)
 {
     Flotilla__NodeProblem incomplete = FLOTILLA__NODE_PROBLEM__INIT, *problems[] = {&incomplete};
-    (void)state;
     reports[2].status = NULL;
     assert_string_equal(describe_cut_off_node(1), "down or unreachable");
     json_decref(result);
@@ -147,10 +138,9 @@ static void test_node_is_too_old_once_an_upgrade_has_begun(void **state)
     assert_non_null(strstr(describe_cut_off_node(1), "too old"));
 }
 
-static void test_report_of_only_the_rejected_node_names_its_version(void **state)
+TEST(test_report_of_only_the_rejected_node_names_its_version)
 {
     Flotilla__NodeProblem rejected = FLOTILLA__NODE_PROBLEM__INIT, *problems[] = {&rejected};
-    (void)state;
     rejected.code = "version_too_old";
     rejected.message = "the cluster needs feature level 2";
     statuses[0].problems = problems;
@@ -160,9 +150,8 @@ static void test_report_of_only_the_rejected_node_names_its_version(void **state
     assert_string_equal(problem_text(0, "message"), rejected.message);
 }
 
-static void test_tls_failure_is_recognized_by_its_flag_and_not_its_text(void **state)
+TEST(test_tls_failure_is_recognized_by_its_flag_and_not_its_text)
 {
-    (void)state;
     reports[2] = (struct health_report){3, .failure = "certificates.example.org:9000: connection refused"};
     result = cluster_health_describe(reports, NODES, false);
     assert_null(strstr(problem_text(0, "message"), "TLS"));
@@ -172,25 +161,4 @@ static void test_tls_failure_is_recognized_by_its_flag_and_not_its_text(void **s
     result = cluster_health_describe(reports, NODES, false);
     assert_string_equal(problem_text(0, "message"),
                         "up, but TLS fails, so its state is unknown: this port does not use TLS");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_health_without_report_of_running_leader_has_no_total, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_health_without_metadata_has_no_counts, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_standby_is_not_advised_to_raise_its_level, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_core_that_one_node_cannot_reach_is_a_link_problem, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_health_prefers_report_of_node_that_knows_the_controller, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_node_that_is_too_old_is_no_network_fault, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_node_is_too_old_once_an_upgrade_has_begun, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_report_of_only_the_rejected_node_names_its_version, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_tls_failure_is_recognized_by_its_flag_and_not_its_text, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

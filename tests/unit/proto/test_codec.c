@@ -2,10 +2,11 @@
 #include "proto/codec.h"
 #include "proto/error.h"
 #include "tests/unit/proto/helper_batch.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 static const enum batch_codec codecs[] = {BATCH_GZIP, BATCH_SNAPPY, BATCH_LZ4, BATCH_ZSTD};
 enum { CODECS = sizeof(codecs) / sizeof(codecs[0]), MEBIBYTE = 1024 * 1024 };
@@ -46,9 +47,8 @@ static void assert_round_trip(enum batch_codec codec, int level, const unsigned 
     bytes_close(&unpacked);
 }
 
-static void test_data_of_various_sizes_survives_round_trip(void **state)
+TEST(test_data_of_various_sizes_survives_round_trip)
 {
-    (void)state;
     const size_t sizes[] = {1, 2, 100, 4095, 4096, 32768, 32769, 65536, 65537, 300000, 1500000};
     struct prng p;
 
@@ -61,9 +61,8 @@ static void test_data_of_various_sizes_survives_round_trip(void **state)
     }
 }
 
-static void test_out_of_range_level_is_clamped(void **state)
+TEST(test_out_of_range_level_is_clamped)
 {
-    (void)state;
     const int levels[] = {-1000, -1, 1, 9, 22, 1000};
     struct prng p;
 
@@ -75,9 +74,8 @@ static void test_out_of_range_level_is_clamped(void **state)
     free(data);
 }
 
-static void test_decompression_bomb_is_rejected_without_large_allocation(void **state)
+TEST(test_decompression_bomb_is_rejected_without_large_allocation)
 {
-    (void)state;
     enum { BOMB = 256 * MEBIBYTE, ALLOWED = MEBIBYTE };
     unsigned char *zeros = calloc(1, BOMB);
     struct bytes packed;
@@ -105,9 +103,8 @@ static void test_decompression_bomb_is_rejected_without_large_allocation(void **
 }
 
 /* A tiny input that declares gigabytes must not cause a large allocation, even if the limit allows it. */
-static void test_huge_declared_size_causes_no_large_allocation(void **state)
+TEST(test_huge_declared_size_causes_no_large_allocation)
 {
-    (void)state;
     /* Declares 2 GiB and has one empty block. */
     const unsigned char zstd[] = {0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x80, 0x01, 0, 0};
     const unsigned char snappy[] = {0x80, 0x80, 0x80, 0x80, 0x08, 0, 0, 0}; /* Declares 2 GiB. */
@@ -123,9 +120,8 @@ static void test_huge_declared_size_causes_no_large_allocation(void **state)
     bytes_close(&out);
 }
 
-static void test_truncation_at_any_byte_is_detected(void **state)
+TEST(test_truncation_at_any_byte_is_detected)
 {
-    (void)state;
     struct prng p;
     struct bytes packed;
     struct bytes out;
@@ -154,9 +150,8 @@ static void test_truncation_at_any_byte_is_detected(void **state)
     bytes_close(&out);
 }
 
-static void test_corrupt_input_never_exceeds_output_limit(void **state)
+TEST(test_corrupt_input_never_exceeds_output_limit)
 {
-    (void)state;
     struct prng p;
     struct bytes packed;
     struct bytes out;
@@ -183,9 +178,8 @@ static void test_corrupt_input_never_exceeds_output_limit(void **state)
     bytes_close(&out);
 }
 
-static void test_concatenated_frames_are_decompressed(void **state)
+TEST(test_concatenated_frames_are_decompressed)
 {
-    (void)state;
     const enum batch_codec chained[] = {BATCH_GZIP, BATCH_LZ4, BATCH_ZSTD};
     struct bytes packed;
     struct bytes out;
@@ -208,9 +202,8 @@ static void test_concatenated_frames_are_decompressed(void **state)
     bytes_close(&out);
 }
 
-static void test_unknown_codec_is_rejected(void **state)
+TEST(test_unknown_codec_is_rejected)
 {
-    (void)state;
     struct bytes batch;
     struct batch_reader r;
 
@@ -218,19 +211,4 @@ static void test_unknown_codec_is_rejected(void **state)
     batch_forge(&batch, (enum batch_codec)6, "x", 1);
     assert_int_equal(batch_reader_init(&r, batch.data, batch.size, 100), ERR_UNSUPPORTED);
     bytes_close(&batch);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_data_of_various_sizes_survives_round_trip),
-        cmocka_unit_test(test_out_of_range_level_is_clamped),
-        cmocka_unit_test(test_decompression_bomb_is_rejected_without_large_allocation),
-        cmocka_unit_test(test_huge_declared_size_causes_no_large_allocation),
-        cmocka_unit_test(test_truncation_at_any_byte_is_detected),
-        cmocka_unit_test(test_corrupt_input_never_exceeds_output_limit),
-        cmocka_unit_test(test_concatenated_frames_are_decompressed),
-        cmocka_unit_test(test_unknown_codec_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

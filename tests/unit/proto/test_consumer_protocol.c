@@ -1,7 +1,8 @@
 /* Tests reading and writing Kafka consumer subscriptions and assignments. */
 #include "proto/kafka/consumer_protocol.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 #define LITERAL(text) text, sizeof(text) - 1
 #define TOPICS        "\0\0\0\2\0\1x\0\2yz"
@@ -33,28 +34,25 @@ static void assert_subscription(const void *bytes, size_t size)
     assert_string_equal(text, " x yz");
 }
 
-static void test_subscription_of_any_version_yields_its_topics(void **state)
+TEST(test_subscription_of_any_version_yields_its_topics)
 {
-    (void)state;
     assert_subscription(LITERAL("\0\0" TOPICS NO_USER_DATA));
     assert_subscription(LITERAL("\0\1" TOPICS "\0\0\0\2uu" PARTITIONS));
     assert_subscription(LITERAL("\0\3" TOPICS NO_USER_DATA PARTITIONS "\0\0\0\5\0\4west"));
     assert_subscription(LITERAL("\0\77" TOPICS NO_USER_DATA "fields of the future"));
 }
 
-static void test_assignment_yields_its_partitions(void **state)
+TEST(test_assignment_yields_its_partitions)
 {
     char text[TEXT_SIZE] = "";
-    (void)state;
     assert_true(consumer_assignment_read(LITERAL("\0\3" PARTITIONS NO_USER_DATA), print_topic, text));
     assert_string_equal(text, " x/0/7 yz/3");
 }
 
-static void test_truncated_or_malformed_bytes_are_rejected(void **state)
+TEST(test_truncated_or_malformed_bytes_are_rejected)
 {
     static const char subscription[] = "\0\0" TOPICS "\0\0\0\1u",
                       assignment[] = "\0\0" PARTITIONS NO_USER_DATA;
-    (void)state;
     for (size_t size = 0; size < sizeof(subscription) - 1; size++)
         assert_false(consumer_subscription_read(subscription, size, ignore_topic, NULL));
     for (size_t size = 0; size < sizeof(assignment) - 1; size++)
@@ -74,12 +72,11 @@ static void assert_written(struct bytes *out, const void *expected, size_t size)
     bytes_clear(out);
 }
 
-static void test_writers_produce_version_0(void **state)
+TEST(test_writers_produce_version_0)
 {
     static const char *const topics[] = {"x", "yz"};
     static const struct consumer_partition partitions[] = {{"x", 0}, {"x", 7}, {"yz", 3}};
     struct bytes out;
-    (void)state;
     bytes_init(&out);
     consumer_subscription_write(&out, topics, 2);
     assert_written(&out, LITERAL("\0\0" TOPICS NO_USER_DATA));
@@ -88,15 +85,4 @@ static void test_writers_produce_version_0(void **state)
     consumer_assignment_write(&out, NULL, 0);
     assert_written(&out, LITERAL("\0\0\0\0\0\0" NO_USER_DATA));
     bytes_close(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_subscription_of_any_version_yields_its_topics),
-        cmocka_unit_test(test_assignment_yields_its_partitions),
-        cmocka_unit_test(test_truncated_or_malformed_bytes_are_rejected),
-        cmocka_unit_test(test_writers_produce_version_0),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,13 @@
 /* Tests CRC-32C against known vectors and a bitwise reference implementation. */
 #include "proto/crc32c.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_random.h"
 #include <string.h>
 
+#include "tests/runner/c_test.h"
+
 /* The vectors are from RFC 3720, appendix B.4, plus the standard check value. */
-static void test_crc_matches_known_vectors(void **state)
+TEST(test_crc_matches_known_vectors)
 {
-    (void)state;
     unsigned char data[48];
 
     assert_int_equal(crc32c(0, "123456789", 9), 0xE3069283);
@@ -36,9 +36,8 @@ static uint32_t crc32c_bit_by_bit(const unsigned char *data, size_t size)
     return ~crc;
 }
 
-static void test_crc_matches_reference_at_any_size_and_alignment(void **state)
+TEST(test_crc_matches_reference_at_any_size_and_alignment)
 {
-    (void)state;
     struct prng p;
     unsigned char data[600];
 
@@ -49,9 +48,8 @@ static void test_crc_matches_reference_at_any_size_and_alignment(void **state)
             assert_int_equal(crc32c(0, data + from, size), crc32c_bit_by_bit(data + from, size));
 }
 
-static void test_incremental_crc_matches_single_pass(void **state)
+TEST(test_incremental_crc_matches_single_pass)
 {
-    (void)state;
     struct prng p;
     unsigned char data[257];
 
@@ -60,14 +58,4 @@ static void test_incremental_crc_matches_single_pass(void **state)
     uint32_t complete = crc32c(0, data, sizeof(data));
     for (size_t split = 0; split <= sizeof(data); split++)
         assert_int_equal(crc32c(crc32c(0, data, split), data + split, sizeof(data) - split), complete);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_crc_matches_known_vectors),
-        cmocka_unit_test(test_crc_matches_reference_at_any_size_and_alignment),
-        cmocka_unit_test(test_incremental_crc_matches_single_pass),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

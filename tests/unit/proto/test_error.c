@@ -1,10 +1,11 @@
 /* Tests the error table and the translation of errno values. */
 #include "proto/error.h"
 #include "proto/util/utf8.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <ctype.h>
 #include <errno.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 static const struct {
     const char *name;
@@ -16,18 +17,16 @@ static const struct {
 };
 enum { COUNT = sizeof(table) / sizeof(table[0]) };
 
-static void test_repair_replaces_only_the_bytes_that_are_not_utf8(void **state)
+TEST(test_repair_replaces_only_the_bytes_that_are_not_utf8)
 {
     char text[] = "\xe2\x82\xac\xe2\x82 is \xff \xc3\xa9\xc3";
 
-    (void)state;
     utf8_repair(text);
     assert_string_equal(text, "\xe2\x82\xac?? is ? \xc3\xa9?");
 }
 
-static void test_error_names_and_codes_are_unique(void **state)
+TEST(test_error_names_and_codes_are_unique)
 {
-    (void)state;
     for (int i = 0; i < COUNT; i++) {
         for (int j = 0; j < i; j++) {
             assert_int_not_equal(table[i].code, table[j].code);
@@ -37,9 +36,8 @@ static void test_error_names_and_codes_are_unique(void **state)
     }
 }
 
-static void test_code_of_later_version_has_class_of_its_range(void **state)
+TEST(test_code_of_later_version_has_class_of_its_range)
 {
-    (void)state;
     for (int i = 0; i < 100; i++) {
         assert_int_equal(error_class_of(-200 - i), ERROR_RETRIABLE);
         assert_int_equal(error_class_of(-300 - i), ERROR_OUTCOME_UNKNOWN);
@@ -49,9 +47,8 @@ static void test_code_of_later_version_has_class_of_its_range(void **state)
     }
 }
 
-static void test_error_name_is_lowercase_table_name(void **state)
+TEST(test_error_name_is_lowercase_table_name)
 {
-    (void)state;
     for (int i = 0; i < COUNT; i++) {
         const char *name = error_name(table[i].code);
         assert_int_equal(strlen(name), strlen(table[i].name));
@@ -62,9 +59,8 @@ static void test_error_name_is_lowercase_table_name(void **state)
     assert_string_equal(error_name(0), "ok");
 }
 
-static void test_error_text_has_no_final_period(void **state)
+TEST(test_error_text_has_no_final_period)
 {
-    (void)state;
     for (int i = 0; i < COUNT; i++) {
         const char *text = error_text(table[i].code);
         assert_true(strlen(text) > 0);
@@ -74,9 +70,8 @@ static void test_error_text_has_no_final_period(void **state)
     }
 }
 
-static void test_code_outside_table_maps_to_unknown(void **state)
+TEST(test_code_outside_table_maps_to_unknown)
 {
-    (void)state;
     const int outside[] = {1, 4711, -199, -4711, INT32_MIN, INT32_MAX};
     for (size_t i = 0; i < sizeof(outside) / sizeof(outside[0]); i++) {
         assert_string_equal(error_name(outside[i]), "unknown");
@@ -85,9 +80,8 @@ static void test_code_outside_table_maps_to_unknown(void **state)
     }
 }
 
-static void test_common_errors_have_expected_class(void **state)
+TEST(test_common_errors_have_expected_class)
 {
-    (void)state;
     assert_int_equal(error_class_of(0), ERROR_NONE);
     assert_int_equal(error_class_of(ERR_NOT_LEADER), ERROR_RETRIABLE);
     assert_int_equal(error_class_of(ERR_TIMED_OUT), ERROR_OUTCOME_UNKNOWN);
@@ -98,9 +92,8 @@ static void test_common_errors_have_expected_class(void **state)
     assert_int_equal(error_class_of(ERR_IO), ERROR_FATAL);
 }
 
-static void test_errno_of_either_sign_is_translated(void **state)
+TEST(test_errno_of_either_sign_is_translated)
 {
-    (void)state;
     assert_int_equal(error_from_errno(0), 0);
     assert_int_equal(error_from_errno(ENOSPC), ERR_NO_SPACE);
     assert_int_equal(error_from_errno(-ENOSPC), ERR_NO_SPACE);
@@ -116,14 +109,13 @@ static void test_errno_of_either_sign_is_translated(void **state)
 }
 
 /* These are the errors of open, write, fsync, rename, mkdir, unlink and flock that no bug of ours causes. */
-static void test_no_failure_of_a_file_system_is_an_internal_error(void **state)
+TEST(test_no_failure_of_a_file_system_is_an_internal_error)
 {
     static const int causes[] = {EACCES,    EAGAIN,  EBADMSG,    EBUSY,     EDQUOT, EEXIST,    EFBIG,
                                  EINTR,     EIO,     EISDIR,     ELOOP,     EMFILE, EMLINK,    ENAMETOOLONG,
                                  ENFILE,    ENODEV,  ENOENT,     ENOLCK,    ENOMEM, ENOSPC,    ENOTDIR,
                                  ENOTEMPTY, ENXIO,   EOPNOTSUPP, EOVERFLOW, EPERM,  EREMOTEIO, EROFS,
                                  ESTALE,    ETXTBSY, EUCLEAN,    EXDEV};
-    (void)state;
     for (size_t i = 0; i < sizeof causes / sizeof *causes; i++) {
         if (error_from_errno(causes[i]) == ERR_UNKNOWN)
             fail_msg("errno %d has no error code", causes[i]);
@@ -132,10 +124,9 @@ static void test_no_failure_of_a_file_system_is_an_internal_error(void **state)
     }
 }
 
-static void test_error_without_message_is_described_by_its_code(void **state)
+TEST(test_error_without_message_is_described_by_its_code)
 {
     struct error error = {0};
-    (void)state;
     assert_int_equal(error_set(&error, ERR_IO, "%s", ""), ERR_IO);
     assert_string_equal(error_describe(&error), error_text(ERR_IO));
 
@@ -144,10 +135,9 @@ static void test_error_without_message_is_described_by_its_code(void **state)
     assert_int_equal(error_set(NULL, ERR_IO, "ignored"), ERR_IO);
 }
 
-static void test_flags_follow_the_text_that_they_describe(void **state)
+TEST(test_flags_follow_the_text_that_they_describe)
 {
     struct error error, copy;
-    (void)state;
     error_set(&error, ERR_INVALID_ARGUMENT, "bad URL");
     error.may_quote_secret = true;
     error_wrap(&error, "webhook");
@@ -161,33 +151,13 @@ static void test_flags_follow_the_text_that_they_describe(void **state)
     assert_string_equal(copy.message, "<webhook>");
 }
 
-static void test_long_message_is_truncated_between_characters(void **state)
+TEST(test_long_message_is_truncated_between_characters)
 {
     static const size_t kept[] = {ERROR_MESSAGE_SIZE - 1, ERROR_MESSAGE_SIZE - 3, ERROR_MESSAGE_SIZE - 2,
                                   ERROR_MESSAGE_SIZE - 1};
     struct error error;
-    (void)state;
     for (int i = 0; i < 4; i++) {
         error_set(&error, ERR_IO, "%*s\xe2\x82\xac", ERROR_MESSAGE_SIZE - 4 + i, "");
         assert_int_equal(strlen(error.message), kept[i]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_failure_of_a_file_system_is_an_internal_error),
-        cmocka_unit_test(test_error_without_message_is_described_by_its_code),
-        cmocka_unit_test(test_flags_follow_the_text_that_they_describe),
-        cmocka_unit_test(test_long_message_is_truncated_between_characters),
-        cmocka_unit_test(test_repair_replaces_only_the_bytes_that_are_not_utf8),
-        cmocka_unit_test(test_error_names_and_codes_are_unique),
-        cmocka_unit_test(test_code_of_later_version_has_class_of_its_range),
-        cmocka_unit_test(test_error_name_is_lowercase_table_name),
-        cmocka_unit_test(test_error_text_has_no_final_period),
-        cmocka_unit_test(test_code_outside_table_maps_to_unknown),
-        cmocka_unit_test(test_common_errors_have_expected_class),
-        cmocka_unit_test(test_errno_of_either_sign_is_translated),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,12 @@
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/frame.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <string.h>
 
-static void test_frame_head_matches_documented_layout(void **state)
+#include "tests/runner/c_test.h"
+
+TEST(test_frame_head_matches_documented_layout)
 {
-    (void)state;
     unsigned char head[FRAME_HEAD_SIZE];
     const unsigned char expected[FRAME_HEAD_SIZE] = {0x18, 0x01, 0,    0,    0x04, 0,    0,    0,
                                                      4,    0,    1,    0,    'F',  'L',  'T',  'L',
@@ -17,9 +17,8 @@ static void test_frame_head_matches_documented_layout(void **state)
     assert_memory_equal(head, expected, sizeof(head));
 }
 
-static void test_decode_after_encode_returns_same_fields(void **state)
+TEST(test_decode_after_encode_returns_same_fields)
 {
-    (void)state;
     const size_t sizes[][2] = {{0, 0}, {1, 0}, {0, 1}, {100, 1 << 20}, {FRAME_MAX_HEADER_SIZE, 0}};
 
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -48,9 +47,8 @@ static int decode_lengths(uint32_t length, uint32_t header_length, size_t max_si
     return frame_head_decode(head, max_size, &h);
 }
 
-static void test_oversized_frame_is_rejected(void **state)
+TEST(test_oversized_frame_is_rejected)
 {
-    (void)state;
     assert_int_equal(decode_lengths(96, 0, 100), 0);
     assert_int_equal(decode_lengths(97, 0, 100), ERR_TOO_LARGE);
     assert_int_equal(decode_lengths(UINT32_MAX, 0, FRAME_MAX_SIZE), ERR_TOO_LARGE);
@@ -61,9 +59,8 @@ static void test_oversized_frame_is_rejected(void **state)
                      ERR_TOO_LARGE);
 }
 
-static void test_frame_with_inconsistent_lengths_is_rejected(void **state)
+TEST(test_frame_with_inconsistent_lengths_is_rejected)
 {
-    (void)state;
     assert_int_equal(decode_lengths(20, 0, 1000), 0);
     assert_int_equal(decode_lengths(19, 0, 1000), ERR_PROTOCOL);
     assert_int_equal(decode_lengths(0, 0, 1000), ERR_PROTOCOL);
@@ -83,9 +80,8 @@ static void assert_sniffed(const void *data, const char *expected)
     assert_string_equal(name, expected);
 }
 
-static void test_http_tls_and_kafka_bytes_are_detected(void **state)
+TEST(test_http_tls_and_kafka_bytes_are_detected)
 {
-    (void)state;
     /* These are the first bytes that kcat 1.7.1 sends: ApiVersions v3 with client id "rdkafka". */
     const unsigned char kafka[] = {0, 0, 0, 0x25, 0, 0x12, 0, 3, 0, 0, 0, 1, 0, 7, 'r', 'd'};
     /* This big-endian length is small when read as a little-endian frame length. */
@@ -114,9 +110,8 @@ static void test_http_tls_and_kafka_bytes_are_detected(void **state)
 }
 
 /* A HELLO frame of any size must not be mistaken for another protocol. */
-static void test_hello_frame_is_never_detected_as_other_protocol(void **state)
+TEST(test_hello_frame_is_never_detected_as_other_protocol)
 {
-    (void)state;
     for (size_t header_size = 0; header_size < 65536; header_size++) {
         unsigned char head[FRAME_HEAD_SIZE];
         frame_head_encode(head, FRAME_HELLO, 0, 1, header_size, 0);
@@ -124,25 +119,10 @@ static void test_hello_frame_is_never_detected_as_other_protocol(void **state)
     }
 }
 
-static void test_frame_type_name_is_lowercase_or_unknown(void **state)
+TEST(test_frame_type_name_is_lowercase_or_unknown)
 {
-    (void)state;
     assert_string_equal(frame_type_name(FRAME_PRODUCE), "produce");
     assert_string_equal(frame_type_name(FRAME_PEER_CATCHUP), "peer_catchup");
     assert_string_equal(frame_type_name(0), "unknown");
     assert_string_equal(frame_type_name(UINT16_MAX), "unknown");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_frame_head_matches_documented_layout),
-        cmocka_unit_test(test_decode_after_encode_returns_same_fields),
-        cmocka_unit_test(test_oversized_frame_is_rejected),
-        cmocka_unit_test(test_frame_with_inconsistent_lengths_is_rejected),
-        cmocka_unit_test(test_http_tls_and_kafka_bytes_are_detected),
-        cmocka_unit_test(test_hello_frame_is_never_detected_as_other_protocol),
-        cmocka_unit_test(test_frame_type_name_is_lowercase_or_unknown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,11 +2,12 @@
  * counts. */
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_kafka.h"
 #include "tests/unit/proto/helper_random.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "tests/runner/c_test.h"
 
 enum { ROUNDS = 20, MAX_DEPTH = 6 };
 
@@ -31,9 +32,8 @@ static void check_type(const struct kafka_type *type, int depth)
     }
 }
 
-static void test_message_table_is_consistent(void **state)
+TEST(test_message_table_is_consistent)
 {
-    (void)state;
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
         assert_ptr_equal(kafka_api_find(api->key), api);
@@ -48,13 +48,12 @@ static void test_message_table_is_consistent(void **state)
 }
 
 /* docs/reference/kafka.md must list every supported API with its version range. */
-static void test_documentation_lists_every_api_version(void **state)
+TEST(test_documentation_lists_every_api_version)
 {
     enum { PAGE_MAX_SIZE = 1024 * 1024 };
     char *text = calloc(1, PAGE_MAX_SIZE), row[128];
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/kafka.md", "r");
 
-    (void)state;
     assert_non_null(file);
     assert_in_range(fread(text, 1, PAGE_MAX_SIZE - 1, file), 1, PAGE_MAX_SIZE - 2);
     fclose(file);
@@ -92,11 +91,10 @@ static void round_trip(struct prng *p, const struct kafka_api *api, enum kafka_d
     arena_close(&arena);
 }
 
-static void test_random_messages_survive_round_trip(void **state)
+TEST(test_random_messages_survive_round_trip)
 {
     struct prng p;
 
-    (void)state;
     random_init(&p, __func__);
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
@@ -108,13 +106,12 @@ static void test_random_messages_survive_round_trip(void **state)
     }
 }
 
-static void test_field_absent_from_version_decodes_to_default(void **state)
+TEST(test_field_absent_from_version_decodes_to_default)
 {
     struct kafka_metadata_request sent = kafka_metadata_request_default, got;
     struct arena arena;
     struct bytes out;
 
-    (void)state;
     arena_init(&arena, KAFKA_TEST_ARENA);
     bytes_init(&out);
     sent.allow_auto_topic_creation = false; /* Version 3 lacks this field. */
@@ -131,13 +128,12 @@ static void test_field_absent_from_version_decodes_to_default(void **state)
     arena_close(&arena);
 }
 
-static void test_encoding_fails_if_string_is_too_long_for_version(void **state)
+TEST(test_encoding_fails_if_string_is_too_long_for_version)
 {
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
     char *key = calloc(1, INT16_MAX + 1);
     struct bytes out;
 
-    (void)state;
     bytes_init(&out);
     request.key = (struct kafka_string){key, INT16_MAX};
     assert_int_equal(kafka_encode(KAFKA_REQUEST, KAFKA_API_FIND_COORDINATOR, 2, &request, &out), 0);
@@ -165,7 +161,7 @@ static void see_gap(void *data, size_t position, struct kafka_bytes records)
     seen->count++;
 }
 
-static void test_encode_with_gaps_omits_record_bytes(void **state)
+TEST(test_encode_with_gaps_omits_record_bytes)
 {
     struct kafka_produce_request_partition partition = kafka_produce_request_partition_default;
     struct kafka_produce_request_topic topic = kafka_produce_request_topic_default;
@@ -174,7 +170,6 @@ static void test_encode_with_gaps_omits_record_bytes(void **state)
     struct gap_seen seen = {.out = &with_gaps};
     static const unsigned char records[300] = "records";
 
-    (void)state;
     bytes_init(&complete);
     bytes_init(&with_gaps);
     partition.records = (struct kafka_bytes){records, sizeof(records)};
@@ -197,7 +192,7 @@ static void test_encode_with_gaps_omits_record_bytes(void **state)
     bytes_close(&complete);
 }
 
-static void test_response_gets_a_message_only_for_an_error_without_one(void **state)
+TEST(test_response_gets_a_message_only_for_an_error_without_one)
 {
     static const struct {
         int16_t code;
@@ -207,7 +202,6 @@ static void test_response_gets_a_message_only_for_an_error_without_one(void **st
                  {KAFKA_ERR_NOT_COORDINATOR, "ask node 2", "ask node 2"},
                  {KAFKA_ERR_NONE, NULL, NULL}};
 
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct kafka_find_coordinator_response response = kafka_find_coordinator_response_default;
         struct bytes out = {0};
@@ -249,9 +243,8 @@ static int decode(int16_t key, int16_t version, const void *data, size_t size)
 #define DECODE(key, version, ...)                                                                            \
     decode(key, version, (const unsigned char[]){__VA_ARGS__}, sizeof((const unsigned char[]){__VA_ARGS__}))
 
-static void test_invalid_string_length_is_rejected(void **state)
+TEST(test_invalid_string_length_is_rejected)
 {
-    (void)state;
     /* The body of FindCoordinator v0 is one string. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0, 1, 'a'), 0);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 0, 0, 2, 'a'), ERR_PROTOCOL);
@@ -267,9 +260,8 @@ static void test_invalid_string_length_is_rejected(void **state)
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0, 0), ERR_PROTOCOL);
 }
 
-static void test_invalid_array_count_is_rejected(void **state)
+TEST(test_invalid_array_count_is_rejected)
 {
-    (void)state;
     /* The body of Metadata v0 is an array of structs that each hold one string. */
     assert_int_equal(DECODE(KAFKA_API_METADATA, 0, 0, 0, 0, 1, 0, 1, 'a'), 0);
     assert_int_equal(DECODE(KAFKA_API_METADATA, 0, 0x7f, 0xff, 0xff, 0xff, 0, 1, 'a'), ERR_PROTOCOL);
@@ -319,12 +311,11 @@ static int decode_tags(uint32_t count)
 }
 
 /* These messages are well-formed but exceed the element limit. */
-static void test_request_beyond_element_limit_is_rejected(void **state)
+TEST(test_request_beyond_element_limit_is_rejected)
 {
     size_t size = 4 + ((size_t)KAFKA_REQUEST_MAX_COUNT + 1) * 2;
     unsigned char *data = calloc(1, size);
 
-    (void)state;
     store_be32(data, KAFKA_REQUEST_MAX_COUNT + 1);
     assert_int_equal(decode_limited(KAFKA_API_METADATA, 0, data, size, SIZE_MAX), ERR_TOO_LARGE);
     store_be32(data, KAFKA_REQUEST_MAX_COUNT);
@@ -350,16 +341,14 @@ static int decode_compact_text(uint32_t size)
     return rv;
 }
 
-static void test_compact_string_over_32767_bytes_is_rejected(void **state)
+TEST(test_compact_string_over_32767_bytes_is_rejected)
 {
-    (void)state;
     assert_int_equal(decode_compact_text(INT16_MAX), 0);
     assert_int_equal(decode_compact_text(INT16_MAX + 1), ERR_TOO_LARGE);
 }
 
-static void test_unknown_tagged_fields_are_skipped_unless_malformed(void **state)
+TEST(test_unknown_tagged_fields_are_skipped_unless_malformed)
 {
-    (void)state;
     /* This is FindCoordinator v3 with key "a" and type 0, followed by two unknown tagged fields. */
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 2, 5, 1, 9, 100, 2, 9, 9), 0);
     assert_int_equal(DECODE(KAFKA_API_FIND_COORDINATOR, 3, 2, 'a', 0, 2, 5, 1, 9), ERR_PROTOCOL);
@@ -388,11 +377,10 @@ static int decode_fetch_tag(const unsigned char *tag, size_t size, struct kafka_
     return rc;
 }
 
-static void test_tagged_field_cannot_exceed_declared_size(void **state)
+TEST(test_tagged_field_cannot_exceed_declared_size)
 {
     struct kafka_fetch_request request;
 
-    (void)state;
     assert_int_equal(decode_fetch_tag((const unsigned char[]){0, 3, 3, 'i', 'd'}, 5, &request), 0);
     assert_int_equal(request.cluster_id.size, 2);
     assert_int_equal(decode_fetch_tag((const unsigned char[]){0, 1, 0}, 3, &request), 0);
@@ -402,9 +390,8 @@ static void test_tagged_field_cannot_exceed_declared_size(void **state)
     assert_int_equal(decode_fetch_tag((const unsigned char[]){0, 0}, 2, &request), ERR_PROTOCOL);
 }
 
-static void test_unknown_key_or_version_is_rejected(void **state)
+TEST(test_unknown_key_or_version_is_rejected)
 {
-    (void)state;
     assert_int_equal(DECODE(4, 0, 0), ERR_UNSUPPORTED_VERSION);
     assert_int_equal(DECODE(KAFKA_API_FETCH, 3, 0), ERR_UNSUPPORTED_VERSION);
     assert_int_equal(DECODE(KAFKA_API_FETCH, 18, 0), ERR_UNSUPPORTED_VERSION);
@@ -414,13 +401,12 @@ static void test_unknown_key_or_version_is_rejected(void **state)
 
 /* ---- headers ---- */
 
-static void test_request_header_survives_round_trip(void **state)
+TEST(test_request_header_survives_round_trip)
 {
     struct kafka_request_header sent = {KAFKA_API_METADATA, 8, 77, kafka_string_of("client")}, got;
     struct bytes out;
     size_t size;
 
-    (void)state;
     bytes_init(&out);
     /* Version 8 is not flexible, and version 9 is. */
     for (sent.api_version = 8; sent.api_version <= 9; sent.api_version++) {
@@ -437,13 +423,12 @@ static void test_request_header_survives_round_trip(void **state)
 }
 
 /* For an unknown version, the decoder must still return the fields needed for an error response. */
-static void test_header_of_unknown_version_yields_correlation_id(void **state)
+TEST(test_header_of_unknown_version_yields_correlation_id)
 {
     static const unsigned char data[] = {0, 18, 0, 99, 0, 0, 0, 5, 0xee};
     struct kafka_request_header got;
     size_t size = 1;
 
-    (void)state;
     assert_int_equal(kafka_request_header_decode(data, sizeof(data), &got, &size), 0);
     assert_int_equal(size, 0);
     assert_int_equal(got.api_key, KAFKA_API_API_VERSIONS);
@@ -451,7 +436,7 @@ static void test_header_of_unknown_version_yields_correlation_id(void **state)
     assert_int_equal(got.correlation_id, 5);
 }
 
-static void test_response_header_survives_round_trip(void **state)
+TEST(test_response_header_survives_round_trip)
 {
     static const struct {
         int16_t key, version;
@@ -459,7 +444,6 @@ static void test_response_header_survives_round_trip(void **state)
     } cases[] = {{KAFKA_API_METADATA, 8, 4}, {KAFKA_API_METADATA, 9, 5}, {KAFKA_API_API_VERSIONS, 3, 4}};
     struct bytes out;
 
-    (void)state;
     bytes_init(&out);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         int32_t correlation = 0;
@@ -477,28 +461,4 @@ static void test_response_header_survives_round_trip(void **state)
                          ERR_PROTOCOL);
     }
     bytes_close(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_message_table_is_consistent),
-        cmocka_unit_test(test_documentation_lists_every_api_version),
-        cmocka_unit_test(test_random_messages_survive_round_trip),
-        cmocka_unit_test(test_field_absent_from_version_decodes_to_default),
-        cmocka_unit_test(test_encoding_fails_if_string_is_too_long_for_version),
-        cmocka_unit_test(test_encode_with_gaps_omits_record_bytes),
-        cmocka_unit_test(test_response_gets_a_message_only_for_an_error_without_one),
-        cmocka_unit_test(test_invalid_string_length_is_rejected),
-        cmocka_unit_test(test_invalid_array_count_is_rejected),
-        cmocka_unit_test(test_request_beyond_element_limit_is_rejected),
-        cmocka_unit_test(test_compact_string_over_32767_bytes_is_rejected),
-        cmocka_unit_test(test_unknown_tagged_fields_are_skipped_unless_malformed),
-        cmocka_unit_test(test_tagged_field_cannot_exceed_declared_size),
-        cmocka_unit_test(test_unknown_key_or_version_is_rejected),
-        cmocka_unit_test(test_request_header_survives_round_trip),
-        cmocka_unit_test(test_header_of_unknown_version_yields_correlation_id),
-        cmocka_unit_test(test_response_header_survives_round_trip),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

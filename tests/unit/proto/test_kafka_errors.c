@@ -1,12 +1,12 @@
 /* Tests the mapping from Flotilla's error codes to Kafka's. */
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 /* The Kafka code must make a client take the same action as the original error. */
-static void test_errors_map_to_equivalent_kafka_codes(void **state)
+TEST(test_errors_map_to_equivalent_kafka_codes)
 {
-    (void)state;
     assert_int_equal(kafka_error_from(0), KAFKA_ERR_NONE);
     assert_int_equal(kafka_error_from(ERR_NOT_LEADER), 6);
     assert_int_equal(kafka_error_from(ERR_NOT_REPLICA), 6);
@@ -19,12 +19,4 @@ static void test_errors_map_to_equivalent_kafka_codes(void **state)
     assert_int_equal(kafka_error_from(ERR_COORDINATOR_LOADING), 14);
     assert_int_equal(kafka_error_from(ERR_UNKNOWN_MEMBER), 25);
     assert_int_equal(kafka_error_from(-9999), KAFKA_ERR_UNKNOWN_SERVER_ERROR);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_errors_map_to_equivalent_kafka_codes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,12 @@
 /* Tests against every version of every message as encoded by the Java client. Each field's value derives from
  * its name, which exposes missing, extra and swapped fields. */
 #include "proto/error.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/proto/helper_kafka.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <zlib.h>
+
+#include "tests/runner/c_test.h"
 
 enum { FILLED_ITEMS = 2 };
 
@@ -134,11 +135,10 @@ static void check_golden(const struct golden *g, void *data)
     ++*(size_t *)data;
 }
 
-static void test_every_message_version_matches_java_client(void **state)
+TEST(test_every_message_version_matches_java_client)
 {
     size_t expected = 0, checked = 0;
 
-    (void)state;
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
         expected += 4 * (size_t)(api->newest_version - api->oldest_version + 1);
@@ -169,9 +169,8 @@ static void check_truncated(const struct golden *g, void *data)
     free(copy);
 }
 
-static void test_message_truncated_at_any_byte_is_rejected(void **state)
+TEST(test_message_truncated_at_any_byte_is_rejected)
 {
-    (void)state;
     golden_each(check_truncated, NULL);
 }
 
@@ -225,21 +224,10 @@ static size_t check_client(const char *client)
     return count;
 }
 
-static void test_requests_from_real_clients_survive_round_trip(void **state)
+TEST(test_requests_from_real_clients_survive_round_trip)
 {
-    (void)state;
     assert_int_equal(check_client("java_4.1.1"), 13);
     assert_int_equal(check_client("kafka_python_3.0.12"), 20);
     assert_int_equal(check_client("kcat_1.7.1"), 10);
     assert_int_equal(check_client("librdkafka_2.16.1"), 23);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_message_version_matches_java_client),
-        cmocka_unit_test(test_message_truncated_at_any_byte_is_rejected),
-        cmocka_unit_test(test_requests_from_real_clients_survive_round_trip),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 /* Tests what the settings of a queue imply, for each setting of the table and each protocol's defaults. */
 #include "proto/management.h"
 #include "proto/queue/dependencies.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -80,11 +81,10 @@ static const struct sample {
                {"webhook-url", "http://h/", "apart, then to q.dead"},
                {"lease", "1s", ""}};
 
-static void test_each_setting_that_implies_others_has_a_sample(void **state)
+TEST(test_each_setting_that_implies_others_has_a_sample)
 {
     const struct queue_setting_key *key;
     uint64_t sampled = 0;
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(samples); i++)
         sampled |= queue_setting_bit(samples[i].name);
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
@@ -99,10 +99,9 @@ static void assert_effect(const struct creator *c, const struct sample *s, const
         assert_int_equal(outcome.settings.consumer_timeout_ms, 1000);
 }
 
-static void test_setting_has_its_effect_with_every_creator_until_it_is_reset(void **state)
+TEST(test_setting_has_its_effect_with_every_creator_until_it_is_reset)
 {
     char original[FAILURE_SUMMARY_SIZE];
-    (void)state;
     for (const struct creator *c = creators; c < creators + COUNT_OF(creators); c++) {
         for (const struct sample *s = samples; s < samples + COUNT_OF(samples); s++) {
             create(c);
@@ -123,10 +122,9 @@ static void test_setting_has_its_effect_with_every_creator_until_it_is_reset(voi
     }
 }
 
-static void test_order_of_two_changes_does_not_matter(void **state)
+TEST(test_order_of_two_changes_does_not_matter)
 {
     char first[FAILURE_SUMMARY_SIZE];
-    (void)state;
     for (const struct creator *c = creators; c < creators + COUNT_OF(creators); c++) {
         for (const struct sample *s = samples; s < samples + COUNT_OF(samples); s++) {
             if (strncmp(s->name, "dead-letter", strlen("dead-letter")) == 0)
@@ -145,10 +143,9 @@ static void test_order_of_two_changes_does_not_matter(void **state)
     }
 }
 
-static void test_entries_without_marks_imply_nothing(void **state)
+TEST(test_entries_without_marks_imply_nothing)
 {
     const struct queue_setting limit = {"max-attempts", "2"};
-    (void)state;
     create(&creators[1]);
     store("max-attempts", "3");
     store("backoff-min", "4s");
@@ -160,11 +157,10 @@ static void test_entries_without_marks_imply_nothing(void **state)
     assert_int_equal(outcome.settings.consumer_timeout_ms, QUEUE_NO_LIMIT);
 }
 
-static void test_only_a_protocols_limit_is_not_native(void **state)
+TEST(test_only_a_protocols_limit_is_not_native)
 {
     const struct queue_setting limit = {"max-attempts", "2"};
     struct policy policy = {"/", "p", .settings = &limit, .setting_count = 1};
-    (void)state;
     for (const struct creator *c = creators; c < creators + COUNT_OF(creators); c++) {
         create(c);
         policy.implies = false;
@@ -185,7 +181,7 @@ static void test_only_a_protocols_limit_is_not_native(void **state)
     assert_int_equal(queue_settings_chosen_at_creation(&queue), 0);
 }
 
-static void test_summary_covers_each_kind_of_queue(void **state)
+TEST(test_summary_covers_each_kind_of_queue)
 {
     static const char *const cases[][2] = {
         {"max-attempts=1", "1 attempt, then to q.dead"},
@@ -201,22 +197,8 @@ static void test_summary_covers_each_kind_of_queue(void **state)
         {"max-attempts=1 dead-letter-exchange=x dead-letter-routing-key=r",
          "1 attempt, then to the exchange x with the routing key r"},
         {"stream=true", "no retries; the message stays in the stream, where a consumer can read it again"}};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         create(&(struct creator){.settings = cases[i][0]});
         assert_string_equal(summary(NULL), cases[i][1]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_setting_that_implies_others_has_a_sample),
-        cmocka_unit_test(test_setting_has_its_effect_with_every_creator_until_it_is_reset),
-        cmocka_unit_test(test_order_of_two_changes_does_not_matter),
-        cmocka_unit_test(test_entries_without_marks_imply_nothing),
-        cmocka_unit_test(test_only_a_protocols_limit_is_not_native),
-        cmocka_unit_test(test_summary_covers_each_kind_of_queue),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,8 +2,9 @@
 #include "proto/error.h"
 #include "proto/queue/expiry.h"
 #include "proto/queue/message.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdlib.h>
+
+#include "tests/runner/c_test.h"
 
 static struct record_header header(const char *name, const char *value)
 {
@@ -11,9 +12,8 @@ static struct record_header header(const char *name, const char *value)
                                   value ? strlen(value) : 0};
 }
 
-static void test_header_number_malformed_or_too_large_is_rejected(void **state)
+TEST(test_header_number_malformed_or_too_large_is_rejected)
 {
-    (void)state;
     static const char *const malformed[] = {NULL, "", "-1", "+1", " 1", "1 ", "1.0", "9223372036854775808"};
     int64_t value = 7;
     for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++) {
@@ -27,9 +27,8 @@ static void test_header_number_malformed_or_too_large_is_rejected(void **state)
     assert_int_equal(value, INT64_MAX);
 }
 
-static void test_facts_repeated_header_first_one_counts(void **state)
+TEST(test_facts_repeated_header_first_one_counts)
 {
-    (void)state;
     struct record_header headers[] = {header(HEADER_DUE, "x"), header(HEADER_DUE, "5"),
                                       header(HEADER_TTL, "0"), header(HEADER_PRIORITY, "300"),
                                       header(HEADER_TTL, "9"), header(HEADER_MESSAGE_ID, "")};
@@ -44,9 +43,8 @@ static void test_facts_repeated_header_first_one_counts(void **state)
     assert_false(message_header_is_reserved(&headers[5]));
 }
 
-static void test_facts_absolute_expiry_shortens_the_lifetime(void **state)
+TEST(test_facts_absolute_expiry_shortens_the_lifetime)
 {
-    (void)state;
     static const struct {
         const char *expires, *due, *ttl;
         int64_t ttl_ms;
@@ -67,9 +65,8 @@ static void test_facts_absolute_expiry_shortens_the_lifetime(void **state)
     }
 }
 
-static void test_facts_key_hash_equals_published_fnv1a_vector(void **state)
+TEST(test_facts_key_hash_equals_published_fnv1a_vector)
 {
-    (void)state;
     struct message_facts facts;
     message_facts_of(&(struct record){.key = (const unsigned char *)"foobar", .key_size = 6}, &facts);
     assert_int_equal(facts.key_hash, UINT64_C(0x85944171f73967e8));
@@ -91,9 +88,8 @@ static struct record_run build_run(struct bytes *batch)
     return record_run_of_batch(&decoded);
 }
 
-static void test_run_reader_part_of_batch_keeps_offsets_and_timestamps(void **state)
+TEST(test_run_reader_part_of_batch_keeps_offsets_and_timestamps)
 {
-    (void)state;
     struct bytes batch = {0};
     struct run_reader reader = {0};
     struct record record;
@@ -118,9 +114,8 @@ static void test_run_reader_part_of_batch_keeps_offsets_and_timestamps(void **st
     bytes_close(&batch);
 }
 
-static void test_run_reader_wrong_size_or_count_returns_corrupt(void **state)
+TEST(test_run_reader_wrong_size_or_count_returns_corrupt)
 {
-    (void)state;
     struct bytes batch = {0};
     struct run_reader reader = {0};
     struct record record;
@@ -138,9 +133,8 @@ static void test_run_reader_wrong_size_or_count_returns_corrupt(void **state)
     bytes_close(&batch);
 }
 
-static void test_run_to_batch_keeps_log_append_time(void **state)
+TEST(test_run_to_batch_keeps_log_append_time)
 {
-    (void)state;
     struct bytes batch = {0};
     struct batch_header decoded;
     unsigned char out[256];
@@ -154,9 +148,8 @@ static void test_run_to_batch_keeps_log_append_time(void **state)
     bytes_close(&batch);
 }
 
-static void test_run_to_batch_hides_bcc_keys_of_an_inbox(void **state)
+TEST(test_run_to_batch_hides_bcc_keys_of_an_inbox)
 {
-    (void)state;
     const struct record_header headers[] = {header("a", "b"), header(HEADER_BCC, "secret")};
     const struct record_run run = {.first_offset = INBOX_FIRST_OFFSET, .count = 3};
     unsigned char out[2][256];
@@ -172,19 +165,4 @@ static void test_run_to_batch_hides_bcc_keys_of_an_inbox(void **state)
     }
     assert_int_equal(sizes[1], sizes[0]);
     assert_memory_equal(out[1], out[0], sizes[0]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_header_number_malformed_or_too_large_is_rejected),
-        cmocka_unit_test(test_facts_repeated_header_first_one_counts),
-        cmocka_unit_test(test_facts_absolute_expiry_shortens_the_lifetime),
-        cmocka_unit_test(test_facts_key_hash_equals_published_fnv1a_vector),
-        cmocka_unit_test(test_run_reader_part_of_batch_keeps_offsets_and_timestamps),
-        cmocka_unit_test(test_run_reader_wrong_size_or_count_returns_corrupt),
-        cmocka_unit_test(test_run_to_batch_keeps_log_append_time),
-        cmocka_unit_test(test_run_to_batch_hides_bcc_keys_of_an_inbox),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,9 +3,10 @@
 #include "proto/queue/setting_extent.h"
 #include "proto/queue/settings.h"
 #include "proto/security/acl.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define COUNT(a) (sizeof(a) / sizeof((a)[0]))
 
@@ -28,10 +29,9 @@ static int parse(const char *text, struct queue_settings *settings)
     return queue_settings_check(settings, set, count, &setting_at_fault, &error);
 }
 
-static void test_settings_without_values_have_defaults(void **state)
+TEST(test_settings_without_values_have_defaults)
 {
     struct queue_settings s;
-    (void)state;
     assert_int_equal(parse("lease=1s lease", &s), 0);
     assert_true(s.topic == NULL && s.dead_letter_exchange == NULL && s.hold && !s.auto_delete);
     assert_true(s.partitions == 1 && s.priorities == 1 && s.jitter_percent == 20 && s.max_attempts == 10);
@@ -39,10 +39,9 @@ static void test_settings_without_values_have_defaults(void **state)
     assert_true(s.ttl_ms == QUEUE_NO_LIMIT && s.rate == QUEUE_NO_LIMIT && s.dead_letter == DEAD_LETTER_QUEUE);
 }
 
-static void test_settings_of_each_syntax_are_parsed(void **state)
+TEST(test_settings_of_each_syntax_are_parsed)
 {
     struct queue_settings s;
-    (void)state;
     assert_int_equal(
         parse("order=key ttl=0 expires=1.5h max-bytes=2MiB max-attempts=none paused=breaker partitions=12 "
               "overflow=reject-publish-dlx dead-letter-exchange=",
@@ -55,7 +54,7 @@ static void test_settings_of_each_syntax_are_parsed(void **state)
     assert_string_equal(s.dead_letter_exchange, "");
 }
 
-static void test_settings_that_are_invalid_are_explained(void **state)
+TEST(test_settings_that_are_invalid_are_explained)
 {
     static const char *const cases[][2] = {
         {"max-atempts=3", "did you mean max-attempts?"},
@@ -86,7 +85,6 @@ static void test_settings_that_are_invalid_are_explained(void **state)
         {"dead-letter-routing-key=k", "need dead-letter=exchange"},
     };
     struct queue_settings s;
-    (void)state;
     for (size_t i = 0; i < COUNT(cases); i++) {
         if (parse(cases[i][0], &s) != ERR_INVALID_CONFIG || strstr(error.message, cases[i][1]) == NULL)
             fail_msg("%s: %s", cases[i][0], error.message);
@@ -95,11 +93,10 @@ static void test_settings_that_are_invalid_are_explained(void **state)
     }
 }
 
-static void test_dead_letter_name_of_longest_queue_stays_distinct(void **state)
+TEST(test_dead_letter_name_of_longest_queue_stays_distinct)
 {
     char queue[QUEUE_NAME_MAX + 1] = "", first[QUEUE_NAME_MAX + 1], second[QUEUE_NAME_MAX + 1];
     const struct queue_settings defaults = {0};
-    (void)state;
     queue_dead_letter_name("mail", &defaults, first);
     assert_string_equal(first, "mail.dead");
     memset(queue, 'a', QUEUE_NAME_MAX);
@@ -110,11 +107,10 @@ static void test_dead_letter_name_of_longest_queue_stays_distinct(void **state)
     assert_string_equal(first + QUEUE_NAME_MAX - strlen(".dead"), ".dead");
 }
 
-static void test_reference_matches_the_table(void **state)
+TEST(test_reference_matches_the_table)
 {
     static char page[32768];
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/queue-settings.md", "r");
-    (void)state;
     assert_non_null(file);
     assert_in_range(fread(page, 1, sizeof page - 1, file), 1, sizeof page - 2);
     fclose(file);
@@ -132,10 +128,9 @@ static void test_reference_matches_the_table(void **state)
     assert_null(strstr(at + 1, "\n| `"));
 }
 
-static void test_each_setting_states_its_extent_as_its_help_does(void **state)
+TEST(test_each_setting_states_its_extent_as_its_help_does)
 {
     const struct queue_setting_key *key;
-    (void)state;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
         if (queue_setting_extent(key) !=
             (strstr(key->help, "in each partition") != NULL ? EXTENT_EACH_PARTITION : EXTENT_WHOLE_QUEUE))
@@ -143,11 +138,10 @@ static void test_each_setting_states_its_extent_as_its_help_does(void **state)
                      key->name);
 }
 
-static void test_start_offsets_must_be_a_list_of_pairs(void **state)
+TEST(test_start_offsets_must_be_a_list_of_pairs)
 {
     static const char *const invalid[] = {"0", "0:", ":1", "0:1,", "0:-1", "0:1x", "0:9999999999999999999"};
     struct queue_settings s;
-    (void)state;
     assert_int_equal(parse("topic=t start-offsets=3:77,0:0", &s), 0);
     assert_true(queue_settings_start_offset(&s, 3) == 77 && queue_settings_start_offset(&s, 0) == 0 &&
                 queue_settings_start_offset(&s, 1) == -1);
@@ -157,12 +151,11 @@ static void test_start_offsets_must_be_a_list_of_pairs(void **state)
     }
 }
 
-static void test_labels_are_limited_after_their_changes(void **state)
+TEST(test_labels_are_limited_after_their_changes)
 {
     char names[LABELS_MAX + 1][16], value[LABEL_VALUE_MAX + 2] = "";
     struct queue_setting set[LABELS_MAX + 2] = {[LABELS_MAX + 1] = {"label.0", NULL}};
     struct queue_settings s;
-    (void)state;
     for (unsigned i = 0; i <= LABELS_MAX; i++) {
         snprintf(names[i], sizeof names[i], "label.%u", i);
         set[i] = (struct queue_setting){names[i], value};
@@ -177,14 +170,13 @@ static void test_labels_are_limited_after_their_changes(void **state)
     assert_int_equal(parse("label.=x", &s), ERR_INVALID_CONFIG);
 }
 
-static void test_resource_names_keep_virtual_hosts_apart(void **state)
+TEST(test_resource_names_keep_virtual_hosts_apart)
 {
     static const char *const cases[][3] = {
         {"/", "a/b", "a/b"},     {"a", "b/c", "@a/b/c"},       {"a/b", "c", "@a%2Fb/c"},
         {"/", "@a/b", "@/@a/b"}, {"a%2Fb", "c", "@a%252Fb/c"}, {"a", "", "@a/"},
     };
     char scoped[ACL_SCOPED_NAME_SIZE], longest[ACL_NAME_MAX + 1] = "";
-    (void)state;
     for (size_t i = 0; i < COUNT(cases); i++) {
         acl_scoped_name(cases[i][0], cases[i][1], scoped);
         assert_string_equal(scoped, cases[i][2]);
@@ -192,20 +184,4 @@ static void test_resource_names_keep_virtual_hosts_apart(void **state)
     memset(longest, '%', ACL_NAME_MAX);
     acl_scoped_name(longest, longest, scoped);
     assert_int_equal(strlen(scoped), ACL_SCOPED_NAME_SIZE - 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_settings_without_values_have_defaults),
-        cmocka_unit_test(test_settings_of_each_syntax_are_parsed),
-        cmocka_unit_test(test_settings_that_are_invalid_are_explained),
-        cmocka_unit_test(test_dead_letter_name_of_longest_queue_stays_distinct),
-        cmocka_unit_test(test_reference_matches_the_table),
-        cmocka_unit_test(test_each_setting_states_its_extent_as_its_help_does),
-        cmocka_unit_test(test_start_offsets_must_be_a_list_of_pairs),
-        cmocka_unit_test(test_labels_are_limited_after_their_changes),
-        cmocka_unit_test(test_resource_names_keep_virtual_hosts_apart),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

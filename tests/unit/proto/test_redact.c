@@ -1,13 +1,11 @@
 /* Tests the removal of credentials from the URLs in a text. */
 #include "proto/security/redact.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_url_keeps_only_its_origin_also_when_redacted_twice(void **state)
+TEST(test_url_keeps_only_its_origin_also_when_redacted_twice)
 {
     static const char *const cases[][2] = {
         {"url=\"HTTPS://h:1/a\"b\" and http://h?t, s3://b/p",
@@ -17,7 +15,6 @@ static void test_url_keeps_only_its_origin_also_when_redacted_twice(void **state
         {"'amqp://u:p@h/v' nats://token@h", "'amqp:///...' nats:///..."},
         {"", ""},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         for (size_t k = 0; k < 2; k++) {
             char *text = redact_urls(cases[i][k]);
@@ -25,11 +22,4 @@ static void test_url_keeps_only_its_origin_also_when_redacted_twice(void **state
             free(text);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_url_keeps_only_its_origin_also_when_redacted_twice)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,9 @@
 /* Tests the SCRAM computations against the example of RFC 7677, and strict base64. */
 #include "proto/security/base64.h"
 #include "proto/security/scram.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define NONCE "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
 #define SALT  "W22ZaJ0SNY7soEsUEjb6gQ=="
@@ -18,11 +19,10 @@ static struct scram_verifier make_verifier(enum scram_mechanism mechanism, uint8
     return v;
 }
 
-static void test_proof_and_signature_match_the_rfc(void **state)
+TEST(test_proof_and_signature_match_the_rfc)
 {
     uint8_t salted[SCRAM_KEY_MAX], proof[SCRAM_KEY_MAX], signature[SCRAM_KEY_MAX];
     char text[BASE64_TEXT_SIZE(32)];
-    (void)state;
     struct scram_verifier v = make_verifier(SCRAM_SHA_256, salted);
     scram_client_proof(SCRAM_SHA_256, salted, message, strlen(message), proof);
     base64_encode(proof, 32, text);
@@ -36,12 +36,11 @@ static void test_proof_and_signature_match_the_rfc(void **state)
     assert_false(scram_proof_is_valid(&v, message, strlen(message), proof));
 }
 
-static void test_verifier_text_is_parsed_only_if_complete(void **state)
+TEST(test_verifier_text_is_parsed_only_if_complete)
 {
     uint8_t salted[SCRAM_KEY_MAX];
     char text[SCRAM_VERIFIER_TEXT_SIZE], again[SCRAM_VERIFIER_TEXT_SIZE];
     struct scram_verifier v = make_verifier(SCRAM_SHA_512, salted), parsed;
-    (void)state;
     v.salt_size = SCRAM_SALT_MAX;
     scram_verifier_format(&v, text);
     assert_true(scram_verifier_parse(text, &parsed));
@@ -56,25 +55,14 @@ static void test_verifier_text_is_parsed_only_if_complete(void **state)
     assert_false(scram_verifier_parse(text, &parsed));
 }
 
-static void test_base64_is_rejected_unless_canonical(void **state)
+TEST(test_base64_is_rejected_unless_canonical)
 {
     static const char *const cases[] = {
         "QQ", "QR==", "Q===", "====", "QQ==QQ==", " QQ=", "QQ=Q", "Q-_Q", "QUJDRA=="};
     char out[3];
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         if (base64_decode(cases[i], strlen(cases[i]), out, sizeof(out)) != -1)
             fail_msg("\"%s\" was accepted", cases[i]);
     assert_int_equal(base64_decode("QUI=", 4, out, 2), 2);
     assert_memory_equal(out, "AB", 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_proof_and_signature_match_the_rfc),
-        cmocka_unit_test(test_verifier_text_is_parsed_only_if_complete),
-        cmocka_unit_test(test_base64_is_rejected_unless_canonical),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

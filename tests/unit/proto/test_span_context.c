@@ -1,11 +1,9 @@
 /* Tests which span a record's headers name as its parent. */
 #include "proto/span_context.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define TRACE "0af7651916cd43dd8448eb211c80319c"
 #define SHORT "8448eb211c80319c"
@@ -20,7 +18,7 @@ static void put_text(struct bytes *out, const char *text)
     bytes_append(out, text, strlen(text));
 }
 
-static void test_headers_name_the_parent_and_its_sampling(void **state)
+TEST(test_headers_name_the_parent_and_its_sampling)
 {
     static const struct {
         const char *expected, *headers[8];
@@ -47,7 +45,6 @@ static void test_headers_name_the_parent_and_its_sampling(void **state)
         {"", {"b3", "1", "traceparent", "\""}},
         {"", {"correlation-id", "00-" TRACE "-" SPAN "-01"}},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct bytes encoded = {0};
         struct reader headers;
@@ -65,10 +62,4 @@ static void test_headers_name_the_parent_and_its_sampling(void **state)
         if (strcmp(found, cases[i].expected) != 0)
             fail_msg("case %zu gives '%s'", i, found);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_headers_name_the_parent_and_its_sampling)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

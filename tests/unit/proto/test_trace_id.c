@@ -1,9 +1,7 @@
 /* Tests which headers carry a trace id, and the id's canonical form. */
 #include "proto/trace_id.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define W3C_ID "4bf92f3577b34da6a3ce929d0e0e4736"
 
@@ -20,9 +18,8 @@ static void check(const char *name, const char *value, const char *expected)
     }
 }
 
-static void test_names_match_regardless_of_case_and_separators(void **state)
+TEST(test_names_match_regardless_of_case_and_separators)
 {
-    (void)state;
     check("correlation-id", "A", "A");
     check("correlationId", "A", "A");
     check("X-Correlation-ID", "A", "A");
@@ -35,9 +32,8 @@ static void test_names_match_regardless_of_case_and_separators(void **state)
     check("", "A", NULL);
 }
 
-static void test_values_are_normalized(void **state)
+TEST(test_values_are_normalized)
 {
-    (void)state;
     check("traceparent", "00-" W3C_ID "-00f067aa0ba902b7-01", W3C_ID);
     check("traceparent", "\"01-" W3C_ID "-00f067aa0ba902b7-01-future\"", W3C_ID);
     check("traceparent", "00-" W3C_ID, "00-" W3C_ID);
@@ -53,9 +49,8 @@ static void test_values_are_normalized(void **state)
 #define SPAN_ID  "00f067aa0ba902b7"
 #define PADDING  "0000000000000000"
 
-static void test_b3_headers_give_their_trace_id(void **state)
+TEST(test_b3_headers_give_their_trace_id)
 {
-    (void)state;
     check("b3", W3C_ID "-" SPAN_ID, W3C_ID);
     check("B3", "\"" W3C_ID "-" SPAN_ID "-1\"", W3C_ID);
     check("b3", SHORT_ID "-" SPAN_ID "-d-" SPAN_ID, SHORT_ID);
@@ -71,43 +66,27 @@ static void test_b3_headers_give_their_trace_id(void **state)
     check("b3", "a" SHORT_ID "-" SPAN_ID, NULL);
 }
 
-static void test_short_trace_id_equals_its_padded_form(void **state)
+TEST(test_short_trace_id_equals_its_padded_form)
 {
-    (void)state;
     check("b3", PADDING SHORT_ID "-" SPAN_ID "-0", SHORT_ID);
     check("X-B3-TraceId", PADDING SHORT_ID, SHORT_ID);
     check("traceparent", "00-" PADDING SHORT_ID "-" SPAN_ID "-01", SHORT_ID);
     check("correlation-id", PADDING "order-number-017", PADDING "order-number-017");
 }
 
-static void test_other_ids_are_taken_for_b3_only_with_a_sampling_state(void **state)
+TEST(test_other_ids_are_taken_for_b3_only_with_a_sampling_state)
 {
-    (void)state;
     check("correlation-id", W3C_ID "-" SPAN_ID "-1", W3C_ID);
     check("message-id", SHORT_ID "-" SPAN_ID, SHORT_ID "-" SPAN_ID);
     check("message-id", SHORT_ID "-" SPAN_ID "-17", SHORT_ID "-" SPAN_ID "-17");
 }
 
-static void test_empty_and_long_values_are_no_ids(void **state)
+TEST(test_empty_and_long_values_are_no_ids)
 {
     char value[TRACE_ID_MAX + 2] = "";
-    (void)state;
     memset(value, 'x', TRACE_ID_MAX + 1);
     check("correlation-id", value, NULL);
     check("correlation-id", value + 1, value + 1);
     check("correlation-id", "\"\"", NULL);
     check("correlation-id", NULL, NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_match_regardless_of_case_and_separators),
-        cmocka_unit_test(test_values_are_normalized),
-        cmocka_unit_test(test_b3_headers_give_their_trace_id),
-        cmocka_unit_test(test_short_trace_id_equals_its_padded_form),
-        cmocka_unit_test(test_other_ids_are_taken_for_b3_only_with_a_sampling_state),
-        cmocka_unit_test(test_empty_and_long_values_are_no_ids),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,10 @@
 /* Tests parsing sizes with units. */
 #include "proto/util/units.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_valid_size_is_parsed_into_bytes(void **state)
+TEST(test_valid_size_is_parsed_into_bytes)
 {
-    (void)state;
     static const struct {
         const char *text;
         int64_t bytes;
@@ -33,9 +29,8 @@ static void test_valid_size_is_parsed_into_bytes(void **state)
     }
 }
 
-static void test_invalid_size_is_rejected(void **state)
+TEST(test_invalid_size_is_rejected)
 {
-    (void)state;
     static const char *const cases[] = {"",
                                         "KiB",
                                         "-1",
@@ -56,13 +51,4 @@ static void test_invalid_size_is_rejected(void **state)
         if (units_parse_size(cases[i], &bytes) || bytes != -1)
             fail_msg("\"%s\" was accepted", cases[i]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_valid_size_is_parsed_into_bytes),
-        cmocka_unit_test(test_invalid_size_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,8 @@
 #include "node/queue/log/queue_log.h"
 #include "proto/queue/message.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 struct array_batch {
     struct batch_header header;

@@ -8,7 +8,8 @@
 #include "node/queue/engine_probe.h"
 #include "proto/queue/death.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 enum { RIG_PRODUCERS = 2 };
 enum { RIG_REPLICAS = 3, RIG_QUEUES = 4, RIG_HOLDERS = 8, RIG_ROUTER_NODE = 9, RIG_ROUTER_BOOT = 77 };

@@ -224,19 +224,12 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage)
     return m.violation;
 }
 
-static void test_consumer_with_random_faults_matches_the_model(void **state)
+TEST(test_consumer_with_random_faults_matches_the_model)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         const char *violation = run_model(seed, SABOTAGES);
         if (violation != NULL)
             fail_msg("seed %" PRIu64 ": %s", seed, violation);
     }
     assert_non_null(run_model(0, SABOTAGE_WAITING_NOT_PENDING));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_consumer_with_random_faults_matches_the_model)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

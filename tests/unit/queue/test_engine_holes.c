@@ -29,9 +29,8 @@ static void assert_empty(struct rig *r)
     assert_int_equal(s->lost, 0);
 }
 
-static void test_open_transaction_holds_back_later_records(void **state)
+TEST(test_open_transaction_holds_back_later_records)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_consume(r, 1, 100);
     rig_publish(r, 1, MESSAGE(0));
@@ -48,9 +47,8 @@ static void test_open_transaction_holds_back_later_records(void **state)
     rig_stop(r);
 }
 
-static void test_uncommitted_queue_gets_open_and_aborted_records(void **state)
+TEST(test_uncommitted_queue_gets_open_and_aborted_records)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;read-uncommitted=true");
     produce(r, 0, 2, MESSAGE(0));
     rig_end_transaction(r, 0, false);
@@ -64,9 +62,8 @@ static void test_uncommitted_queue_gets_open_and_aborted_records(void **state)
     rig_stop(r);
 }
 
-static void test_uncommitted_queue_gets_delayed_records_once(void **state)
+TEST(test_uncommitted_queue_gets_delayed_records_once)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;read-uncommitted=true");
     rig_consume(r, 1, 100);
     produce(r, 0, 2, MESSAGE(.due_in_ms = 1000));
@@ -87,9 +84,8 @@ static void test_uncommitted_queue_gets_delayed_records_once(void **state)
     rig_stop(r);
 }
 
-static void test_queue_can_change_its_isolation_during_a_transaction(void **state)
+TEST(test_queue_can_change_its_isolation_during_a_transaction)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_consume(r, 1, 100);
     produce(r, 0, 2, MESSAGE(0));
@@ -106,9 +102,8 @@ static void test_queue_can_change_its_isolation_during_a_transaction(void **stat
     rig_stop(r);
 }
 
-static void test_cursor_of_uncommitted_queue_does_not_move_the_end_of_others(void **state)
+TEST(test_cursor_of_uncommitted_queue_does_not_move_the_end_of_others)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_define(r, 2, "topic=t;read-uncommitted=true;ttl=10ms;dead-letter=drop");
     produce(r, 0, 2, MESSAGE(0));
@@ -121,9 +116,8 @@ static void test_cursor_of_uncommitted_queue_does_not_move_the_end_of_others(voi
     rig_stop(r);
 }
 
-static void test_lease_after_the_last_marker_is_proposed_with_its_batch(void **state)
+TEST(test_lease_after_the_last_marker_is_proposed_with_its_batch)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_consume(r, 1, 100);
     produce(r, 0, 1, MESSAGE(0));
@@ -137,9 +131,8 @@ static void test_lease_after_the_last_marker_is_proposed_with_its_batch(void **s
     rig_stop(r);
 }
 
-static void test_new_leader_with_an_open_transaction_waits_for_it(void **state)
+TEST(test_new_leader_with_an_open_transaction_waits_for_it)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     produce(r, 0, 2, MESSAGE(0));
     rig_run(r, 5);
@@ -153,9 +146,8 @@ static void test_new_leader_with_an_open_transaction_waits_for_it(void **state)
     rig_stop(r);
 }
 
-static void test_queue_attached_during_a_transaction_gets_all_of_it(void **state)
+TEST(test_queue_attached_during_a_transaction_gets_all_of_it)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     produce(r, 0, 1, MESSAGE(0));
     rig_end_transaction(r, 0, true);
@@ -169,9 +161,8 @@ static void test_queue_attached_during_a_transaction_gets_all_of_it(void **state
     rig_stop(r);
 }
 
-static void test_purge_after_retention_passed_an_open_transaction_succeeds(void **state)
+TEST(test_purge_after_retention_passed_an_open_transaction_succeeds)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     produce(r, 0, 4, MESSAGE(0));
     rig_run(r, 5);
@@ -183,9 +174,8 @@ static void test_purge_after_retention_passed_an_open_transaction_succeeds(void 
     rig_stop(r);
 }
 
-static void test_aborted_records_neither_expire_nor_count_against_the_length(void **state)
+TEST(test_aborted_records_neither_expire_nor_count_against_the_length)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;max-length=2;ttl=100ms");
     rig_publish(r, 2, MESSAGE(0));
     produce(r, 0, 5, MESSAGE(0));
@@ -202,9 +192,8 @@ static void test_aborted_records_neither_expire_nor_count_against_the_length(voi
     rig_stop(r);
 }
 
-static void test_backlog_with_holes_is_an_estimate_until_it_is_drained(void **state)
+TEST(test_backlog_with_holes_is_an_estimate_until_it_is_drained)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 300, MESSAGE(0));
     compact(r, 1, 150);
@@ -217,9 +206,8 @@ static void test_backlog_with_holes_is_an_estimate_until_it_is_drained(void **st
     rig_stop(r);
 }
 
-static void test_removed_open_messages_count_for_compaction(void **state)
+TEST(test_removed_open_messages_count_for_compaction)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;hold=false");
     rig_publish(r, 3, MESSAGE(0));
     rig_consume(r, 1, 3);
@@ -233,9 +221,8 @@ static void test_removed_open_messages_count_for_compaction(void **state)
     rig_stop(r);
 }
 
-static void test_length_limit_stops_counting_removed_records(void **state)
+TEST(test_length_limit_stops_counting_removed_records)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     record_budget_destroy(r->runtime.records);
     r->runtime.records = record_budget_create(1); /* The cache keeps only one batch. */
@@ -252,9 +239,8 @@ static void test_length_limit_stops_counting_removed_records(void **state)
     rig_stop(r);
 }
 
-static void test_fill_of_a_long_gap_returns_consecutive_batches(void **state)
+TEST(test_fill_of_a_long_gap_returns_consecutive_batches)
 {
-    (void)state;
     const int64_t base_offset = INT64_C(5000000000);
     unsigned char bytes[BATCH_HEADER_SIZE];
     batch_seal(bytes, &(struct batch_header){.base_offset = base_offset, .size = sizeof bytes});
@@ -272,25 +258,4 @@ static void test_fill_of_a_long_gap_returns_consecutive_batches(void **state)
     while (count > 0)
         slice_unref(&filled[--count]);
     free(filled);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_open_transaction_holds_back_later_records),
-        cmocka_unit_test(test_uncommitted_queue_gets_open_and_aborted_records),
-        cmocka_unit_test(test_uncommitted_queue_gets_delayed_records_once),
-        cmocka_unit_test(test_queue_can_change_its_isolation_during_a_transaction),
-        cmocka_unit_test(test_cursor_of_uncommitted_queue_does_not_move_the_end_of_others),
-        cmocka_unit_test(test_lease_after_the_last_marker_is_proposed_with_its_batch),
-        cmocka_unit_test(test_new_leader_with_an_open_transaction_waits_for_it),
-        cmocka_unit_test(test_queue_attached_during_a_transaction_gets_all_of_it),
-        cmocka_unit_test(test_purge_after_retention_passed_an_open_transaction_succeeds),
-        cmocka_unit_test(test_aborted_records_neither_expire_nor_count_against_the_length),
-        cmocka_unit_test(test_backlog_with_holes_is_an_estimate_until_it_is_drained),
-        cmocka_unit_test(test_removed_open_messages_count_for_compaction),
-        cmocka_unit_test(test_length_limit_stops_counting_removed_records),
-        cmocka_unit_test(test_fill_of_a_long_gap_returns_consecutive_batches),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,9 +4,8 @@
 
 static const struct rig_message PLAIN = {0};
 
-static void test_lease_for_waiting_consumer_commits_with_the_data(void **state)
+TEST(test_lease_for_waiting_consumer_commits_with_the_data)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 10);
     rig_run(r, 1);
@@ -21,9 +20,8 @@ static void test_lease_for_waiting_consumer_commits_with_the_data(void **state)
     rig_stop(r);
 }
 
-static void test_credit_limits_messages_and_bytes(void **state)
+TEST(test_credit_limits_messages_and_bytes)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 10, MESSAGE(.body_size = 100));
     rig_consume(r, 1, 2);
@@ -39,9 +37,8 @@ static void test_credit_limits_messages_and_bytes(void **state)
     rig_stop(r);
 }
 
-static void test_done_around_a_stuck_message_leaves_one_range(void **state)
+TEST(test_done_around_a_stuck_message_leaves_one_range)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1000, PLAIN);
     rig_consume(r, 1, 1000);
@@ -56,9 +53,8 @@ static void test_done_around_a_stuck_message_leaves_one_range(void **state)
     rig_stop(r);
 }
 
-static void test_done_that_is_not_awaited_shares_an_entry(void **state)
+TEST(test_done_that_is_not_awaited_shares_an_entry)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 2, PLAIN);
     rig_consume(r, 1, 2);
@@ -73,9 +69,8 @@ static void test_done_that_is_not_awaited_shares_an_entry(void **state)
     rig_stop(r);
 }
 
-static void test_single_messages_go_round_robin_and_a_backlog_in_runs(void **state)
+TEST(test_single_messages_go_round_robin_and_a_backlog_in_runs)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 1000);
     rig_consume(r, 2, 1000);
@@ -88,9 +83,8 @@ static void test_single_messages_go_round_robin_and_a_backlog_in_runs(void **sta
     rig_stop(r);
 }
 
-static void test_consumer_with_higher_priority_is_served_first(void **state)
+TEST(test_consumer_with_higher_priority_is_served_first)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 10);
     rig_attach(r, 2, ATTACH(.is_consumer = true, .priority = 5));
@@ -101,9 +95,8 @@ static void test_consumer_with_higher_priority_is_served_first(void **state)
     rig_stop(r);
 }
 
-static void test_exclusive_consumer_excludes_others_in_both_orders(void **state)
+TEST(test_exclusive_consumer_excludes_others_in_both_orders)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 1);
     rig_attach(r, 2, ATTACH(.is_consumer = true, .is_exclusive = true));
@@ -116,9 +109,8 @@ static void test_exclusive_consumer_excludes_others_in_both_orders(void **state)
     rig_stop(r);
 }
 
-static void test_single_active_consumer_waits_for_its_predecessor(void **state)
+TEST(test_single_active_consumer_waits_for_its_predecessor)
 {
-    (void)state;
     struct rig *r = rig_start("single-active-consumer=true");
     rig_consume(r, 1, 2);
     rig_consume(r, 2, 10);
@@ -131,9 +123,8 @@ static void test_single_active_consumer_waits_for_its_predecessor(void **state)
     rig_stop(r);
 }
 
-static void test_single_active_consumer_stays_after_an_election(void **state)
+TEST(test_single_active_consumer_stays_after_an_election)
 {
-    (void)state;
     struct rig *r = rig_start("single-active-consumer=true");
     rig_consume(r, 1, 1);
     rig_publish(r, 2, PLAIN);
@@ -148,9 +139,8 @@ static void test_single_active_consumer_stays_after_an_election(void **state)
     rig_stop(r);
 }
 
-static void test_retry_backs_off_exponentially_and_then_dead_letters(void **state)
+TEST(test_retry_backs_off_exponentially_and_then_dead_letters)
 {
-    (void)state;
     struct rig *r = rig_start("max-attempts=3;backoff-min=100ms;jitter=0");
     rig_consume(r, 1, 100);
     rig_publish(r, 1, PLAIN);
@@ -173,9 +163,8 @@ static void test_retry_backs_off_exponentially_and_then_dead_letters(void **stat
     rig_stop(r);
 }
 
-static void test_jitter_spreads_messages_that_failed_together(void **state)
+TEST(test_jitter_spreads_messages_that_failed_together)
 {
-    (void)state;
     struct rig *r = rig_start("backoff-min=1s;jitter=50");
     rig_publish(r, 200, PLAIN);
     rig_consume(r, 1, 200);
@@ -190,9 +179,8 @@ static void test_jitter_spreads_messages_that_failed_together(void **state)
     rig_stop(r);
 }
 
-static void test_release_counts_a_delivery_and_unsent_does_not(void **state)
+TEST(test_release_counts_a_delivery_and_unsent_does_not)
 {
-    (void)state;
     struct rig *r = rig_start("max-attempts=1");
     rig_publish(r, 4, PLAIN);
     rig_consume(r, 1, 3);
@@ -204,9 +192,8 @@ static void test_release_counts_a_delivery_and_unsent_does_not(void **state)
     rig_stop(r);
 }
 
-static void test_repeated_settlement_is_harmless_and_a_late_one_is_lost(void **state)
+TEST(test_repeated_settlement_is_harmless_and_a_late_one_is_lost)
 {
-    (void)state;
     struct rig *r = rig_start("backoff-min=50ms;jitter=0");
     rig_publish(r, 1, PLAIN);
     rig_consume(r, 1, 1);
@@ -223,9 +210,8 @@ static void test_repeated_settlement_is_harmless_and_a_late_one_is_lost(void **s
     rig_stop(r);
 }
 
-static void test_lease_deadline_fails_the_message_and_a_late_done_counts(void **state)
+TEST(test_lease_deadline_fails_the_message_and_a_late_done_counts)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 2, PLAIN);
     rig_attach(r, 1, ATTACH(.is_consumer = true, .lease_ms = 100));
@@ -242,9 +228,8 @@ static void test_lease_deadline_fails_the_message_and_a_late_done_counts(void **
     rig_stop(r);
 }
 
-static void test_successor_with_an_earlier_clock_waits_one_lease(void **state)
+TEST(test_successor_with_an_earlier_clock_waits_one_lease)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, PLAIN);
     rig_attach(r, 1, ATTACH(.lease_ms = 100));
@@ -259,9 +244,8 @@ static void test_successor_with_an_earlier_clock_waits_one_lease(void **state)
     rig_stop(r);
 }
 
-static void test_detach_and_node_death_return_messages_without_backoff(void **state)
+TEST(test_detach_and_node_death_return_messages_without_backoff)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 2, PLAIN);
     rig_consume(r, 1, 2);
@@ -279,9 +263,8 @@ static void test_detach_and_node_death_return_messages_without_backoff(void **st
     rig_stop(r);
 }
 
-static void test_successor_returns_the_leases_of_an_ended_process_without_grace(void **state)
+TEST(test_successor_returns_the_leases_of_an_ended_process_without_grace)
 {
-    (void)state;
     struct rig *r = rig_start("single-active-consumer=true");
     rig_publish(r, 2, PLAIN);
     rig_consume(r, 1, 2);
@@ -295,9 +278,8 @@ static void test_successor_returns_the_leases_of_an_ended_process_without_grace(
     rig_stop(r);
 }
 
-static void test_attach_after_election_resends_only_missing_leases(void **state)
+TEST(test_attach_after_election_resends_only_missing_leases)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 5, PLAIN);
     rig_consume(r, 1, 4);
@@ -314,9 +296,8 @@ static void test_attach_after_election_resends_only_missing_leases(void **state)
     rig_stop(r);
 }
 
-static void test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace(void **state)
+TEST(test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, PLAIN);
     rig_consume(r, 1, 1);
@@ -350,16 +331,14 @@ static uint64_t lead_again_after_a_lost_lease(bool is_sabotaged)
     return in_flight;
 }
 
-static void test_uncommitted_lease_is_discarded_at_an_election(void **state)
+TEST(test_uncommitted_lease_is_discarded_at_an_election)
 {
-    (void)state;
     assert_int_equal(lead_again_after_a_lost_lease(false), 0);
     assert_int_equal(lead_again_after_a_lost_lease(true), 1);
 }
 
-static void test_rejected_proposal_is_repeated(void **state)
+TEST(test_rejected_proposal_is_repeated)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, PLAIN);
     rig_run(r, 1);
@@ -371,9 +350,8 @@ static void test_rejected_proposal_is_repeated(void **state)
     rig_stop(r);
 }
 
-static void test_poll_reads_the_disk_and_reports_the_rest(void **state)
+TEST(test_poll_reads_the_disk_and_reports_the_rest)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 5, PLAIN);
     rig_run(r, 1);
@@ -394,9 +372,8 @@ static void test_poll_reads_the_disk_and_reports_the_rest(void **state)
     rig_stop(r);
 }
 
-static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(void **state)
+TEST(test_open_messages_stop_at_the_limit_and_return_in_several_entries)
 {
-    (void)state;
     struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
     limit_override(r->env, LIMIT_PARTITION_RANGES, 65536 + 65536 / 4);
     for (int i = 0; i < 263; i++)
@@ -411,9 +388,8 @@ static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(v
     rig_stop(r);
 }
 
-static void test_many_separate_back_offs_share_ranges_and_stall_nothing(void **state)
+TEST(test_many_separate_back_offs_share_ranges_and_stall_nothing)
 {
-    (void)state;
     struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
     for (int i = 0; i < 71; i++)
         rig_publish(r, 1000, PLAIN);
@@ -427,9 +403,8 @@ static void test_many_separate_back_offs_share_ranges_and_stall_nothing(void **s
     rig_stop(r);
 }
 
-static void test_exclusive_consumer_keeps_its_place_for_the_grace_period(void **state)
+TEST(test_exclusive_consumer_keeps_its_place_for_the_grace_period)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_attach(r, 1, ATTACH(.is_consumer = true, .is_exclusive = true));
     rig_await(r);
@@ -448,9 +423,8 @@ static void test_exclusive_consumer_keeps_its_place_for_the_grace_period(void **
     rig_stop(r);
 }
 
-static void test_idle_active_consumer_keeps_its_place_for_the_grace_period(void **state)
+TEST(test_idle_active_consumer_keeps_its_place_for_the_grace_period)
 {
-    (void)state;
     struct rig *r = rig_start("single-active-consumer=true");
     rig_consume(r, 1, 1);
     rig_run(r, 5);
@@ -469,9 +443,8 @@ static void test_idle_active_consumer_keeps_its_place_for_the_grace_period(void 
     rig_stop(r);
 }
 
-static void test_unparsable_batch_is_skipped_and_counted_as_lost(void **state)
+TEST(test_unparsable_batch_is_skipped_and_counted_as_lost)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_stage(r, PLAIN);
     rig_stage(r, PLAIN);
@@ -489,9 +462,8 @@ static void test_unparsable_batch_is_skipped_and_counted_as_lost(void **state)
     rig_stop(r);
 }
 
-static void test_frames_for_another_term_or_queue_are_rejected(void **state)
+TEST(test_frames_for_another_term_or_queue_are_rejected)
 {
-    (void)state;
     struct rig *r = rig_start("");
     Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
     rig_send(r, 0,
@@ -510,9 +482,8 @@ static void test_frames_for_another_term_or_queue_are_rejected(void **state)
     rig_stop(r);
 }
 
-static void test_malformed_requests_get_an_error(void **state)
+TEST(test_malformed_requests_get_an_error)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_settle(r, 1, 99, 0, 1, 1);
     assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
@@ -562,16 +533,14 @@ static uint64_t repeat_move_after_a_lost_batch(bool is_sabotaged)
     return ready;
 }
 
-static void test_tied_entry_without_its_batch_has_no_effect(void **state)
+TEST(test_tied_entry_without_its_batch_has_no_effect)
 {
-    (void)state;
     assert_int_equal(repeat_move_after_a_lost_batch(false), 2);
     assert_int_equal(repeat_move_after_a_lost_batch(true), 1);
 }
 
-static void test_tied_entry_survives_a_snapshot_before_its_batch(void **state)
+TEST(test_tied_entry_survives_a_snapshot_before_its_batch)
 {
-    (void)state;
     struct rig *r = rig_start("");
     r->holds_commits = true;
     send_move(r, 1);
@@ -586,9 +555,8 @@ static void test_tied_entry_survives_a_snapshot_before_its_batch(void **state)
     rig_stop(r);
 }
 
-static void test_move_stores_only_the_records_that_fit(void **state)
+TEST(test_move_stores_only_the_records_that_fit)
 {
-    (void)state;
     const struct {
         const char *settings;
         uint64_t fitting;
@@ -611,9 +579,8 @@ static void test_move_stores_only_the_records_that_fit(void **state)
     }
 }
 
-static void test_idle_queue_runs_no_loop_iteration(void **state)
+TEST(test_idle_queue_runs_no_loop_iteration)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 1);
     rig_publish(r, 5, PLAIN);
@@ -624,9 +591,8 @@ static void test_idle_queue_runs_no_loop_iteration(void **state)
     rig_stop(r);
 }
 
-static void test_describes_of_a_large_state_are_spread_over_passes(void **state)
+TEST(test_describes_of_a_large_state_are_spread_over_passes)
 {
-    (void)state;
     struct rig *r = rig_start("backoff-min=1m");
     rig_publish(r, 5000, MESSAGE(0));
     rig_consume(r, 1, 5000);
@@ -643,45 +609,4 @@ static void test_describes_of_a_large_state_are_spread_over_passes(void **state)
     assert_null(r->result);
     assert_int_equal(rig_await(r)->stats->delayed, 5000);
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lease_for_waiting_consumer_commits_with_the_data),
-        cmocka_unit_test(test_credit_limits_messages_and_bytes),
-        cmocka_unit_test(test_done_around_a_stuck_message_leaves_one_range),
-        cmocka_unit_test(test_done_that_is_not_awaited_shares_an_entry),
-        cmocka_unit_test(test_single_messages_go_round_robin_and_a_backlog_in_runs),
-        cmocka_unit_test(test_consumer_with_higher_priority_is_served_first),
-        cmocka_unit_test(test_exclusive_consumer_excludes_others_in_both_orders),
-        cmocka_unit_test(test_single_active_consumer_waits_for_its_predecessor),
-        cmocka_unit_test(test_single_active_consumer_stays_after_an_election),
-        cmocka_unit_test(test_retry_backs_off_exponentially_and_then_dead_letters),
-        cmocka_unit_test(test_jitter_spreads_messages_that_failed_together),
-        cmocka_unit_test(test_release_counts_a_delivery_and_unsent_does_not),
-        cmocka_unit_test(test_repeated_settlement_is_harmless_and_a_late_one_is_lost),
-        cmocka_unit_test(test_lease_deadline_fails_the_message_and_a_late_done_counts),
-        cmocka_unit_test(test_successor_with_an_earlier_clock_waits_one_lease),
-        cmocka_unit_test(test_detach_and_node_death_return_messages_without_backoff),
-        cmocka_unit_test(test_successor_returns_the_leases_of_an_ended_process_without_grace),
-        cmocka_unit_test(test_attach_after_election_resends_only_missing_leases),
-        cmocka_unit_test(test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace),
-        cmocka_unit_test(test_uncommitted_lease_is_discarded_at_an_election),
-        cmocka_unit_test(test_rejected_proposal_is_repeated),
-        cmocka_unit_test(test_poll_reads_the_disk_and_reports_the_rest),
-        cmocka_unit_test(test_open_messages_stop_at_the_limit_and_return_in_several_entries),
-        cmocka_unit_test(test_many_separate_back_offs_share_ranges_and_stall_nothing),
-        cmocka_unit_test(test_exclusive_consumer_keeps_its_place_for_the_grace_period),
-        cmocka_unit_test(test_idle_active_consumer_keeps_its_place_for_the_grace_period),
-        cmocka_unit_test(test_unparsable_batch_is_skipped_and_counted_as_lost),
-        cmocka_unit_test(test_frames_for_another_term_or_queue_are_rejected),
-        cmocka_unit_test(test_malformed_requests_get_an_error),
-        cmocka_unit_test(test_tied_entry_without_its_batch_has_no_effect),
-        cmocka_unit_test(test_tied_entry_survives_a_snapshot_before_its_batch),
-        cmocka_unit_test(test_move_stores_only_the_records_that_fit),
-        cmocka_unit_test(test_idle_queue_runs_no_loop_iteration),
-        cmocka_unit_test(test_describes_of_a_large_state_are_spread_over_passes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

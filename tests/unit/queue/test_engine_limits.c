@@ -20,9 +20,8 @@ static void assert_verdicts(struct rig *r, int error, const char *expected)
     assert_string_equal(letters, expected);
 }
 
-static void test_ttl_expires_on_time_behind_a_delayed_head(void **state)
+TEST(test_ttl_expires_on_time_behind_a_delayed_head)
 {
-    (void)state;
     struct rig *r = rig_start("ttl=100ms;dead-letter=drop");
     rig_stage(r, MESSAGE(.due_in_ms = 5000));
     rig_stage(r, MESSAGE(.ttl = "50"));
@@ -41,9 +40,8 @@ static void test_ttl_expires_on_time_behind_a_delayed_head(void **state)
     rig_stop(r);
 }
 
-static void test_expired_message_behind_the_head_is_not_delivered(void **state)
+TEST(test_expired_message_behind_the_head_is_not_delivered)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, PLAIN);
     rig_publish(r, 1, MESSAGE(.ttl = "1"));
@@ -55,9 +53,8 @@ static void test_expired_message_behind_the_head_is_not_delivered(void **state)
     rig_stop(r);
 }
 
-static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
+TEST(test_ttl_of_zero_delivers_immediately_or_expires)
 {
-    (void)state;
     struct rig *r = rig_start("ttl=0ms");
     rig_consume(r, 1, 1);
     rig_publish(r, 2, PLAIN);
@@ -69,9 +66,8 @@ static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
     rig_stop(r);
 }
 
-static void test_nothing_expires_while_the_clock_is_untrusted(void **state)
+TEST(test_nothing_expires_while_the_clock_is_untrusted)
 {
-    (void)state;
     struct rig *r = rig_start("ttl=10ms");
     rig_publish(r, 1, PLAIN);
     rig_run(r, 5);
@@ -85,9 +81,8 @@ static void test_nothing_expires_while_the_clock_is_untrusted(void **state)
     rig_stop(r);
 }
 
-static void test_drop_head_counts_only_ready_messages(void **state)
+TEST(test_drop_head_counts_only_ready_messages)
 {
-    (void)state;
     struct rig *r = rig_start("max-length=2;dead-letter=drop");
     rig_consume(r, 1, 1);
     rig_publish(r, 1, MESSAGE(.due_in_ms = 60000));
@@ -104,9 +99,8 @@ static void test_drop_head_counts_only_ready_messages(void **state)
     rig_stop(r);
 }
 
-static void test_max_bytes_counts_bodies_of_returned_messages_too(void **state)
+TEST(test_max_bytes_counts_bodies_of_returned_messages_too)
 {
-    (void)state;
     struct rig *r = rig_start("max-bytes=250");
     rig_publish(r, 2, MESSAGE(.body_size = 100));
     rig_consume(r, 1, 2);
@@ -121,9 +115,8 @@ static void test_max_bytes_counts_bodies_of_returned_messages_too(void **state)
     rig_stop(r);
 }
 
-static void test_lowered_max_length_drops_a_cold_backlog(void **state)
+TEST(test_lowered_max_length_drops_a_cold_backlog)
 {
-    (void)state;
     struct rig *r = rig_start("dead-letter=drop");
     rig_publish(r, 10000, PLAIN);
     rig_run(r, 5);
@@ -133,9 +126,8 @@ static void test_lowered_max_length_drops_a_cold_backlog(void **state)
     rig_stop(r);
 }
 
-static void test_max_length_of_a_filtered_queue_counts_matches(void **state)
+TEST(test_max_length_of_a_filtered_queue_counts_matches)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;filter=color = 'red';max-length=2;dead-letter=drop");
     for (int i = 0; i < 6; i++)
         rig_publish(r, 1, MESSAGE(.color = i % 2 == 0 ? "red" : "blue"));
@@ -145,9 +137,8 @@ static void test_max_length_of_a_filtered_queue_counts_matches(void **state)
     rig_stop(r);
 }
 
-static void test_reject_publish_gives_a_verdict_per_record(void **state)
+TEST(test_reject_publish_gives_a_verdict_per_record)
 {
-    (void)state;
     struct rig *r = rig_start("max-length=3;overflow=reject-publish");
     rig_publish(r, 2, PLAIN);
     rig_publish(r, 3, PLAIN);
@@ -161,9 +152,8 @@ static void test_reject_publish_gives_a_verdict_per_record(void **state)
     rig_stop(r);
 }
 
-static void test_reject_publish_accepts_batches_for_a_waiting_consumer(void **state)
+TEST(test_reject_publish_accepts_batches_for_a_waiting_consumer)
 {
-    (void)state;
     struct rig *r = rig_start("max-length=1;overflow=reject-publish");
     rig_consume(r, 1, 4);
     rig_publish(r, 2, PLAIN);
@@ -172,9 +162,8 @@ static void test_reject_publish_accepts_batches_for_a_waiting_consumer(void **st
     rig_stop(r);
 }
 
-static void test_reject_publish_dlx_dead_letters_the_rejected_records(void **state)
+TEST(test_reject_publish_dlx_dead_letters_the_rejected_records)
 {
-    (void)state;
     struct rig *r = rig_start("max-length=1;overflow=reject-publish-dlx");
     rig_publish(r, 3, PLAIN);
     assert_verdicts(r, 0, "aff");
@@ -187,9 +176,8 @@ static void test_reject_publish_dlx_dead_letters_the_rejected_records(void **sta
     rig_stop(r);
 }
 
-static void test_repetition_of_a_rejected_record_is_not_confirmed_with_it(void **state)
+TEST(test_repetition_of_a_rejected_record_is_not_confirmed_with_it)
 {
-    (void)state;
     struct rig *r = rig_start("dedup-window=1s;max-length=1;overflow=reject-publish");
     rig_run(r, 5);
     rig_publish(r, 1, MESSAGE(.id = "1"));
@@ -202,9 +190,8 @@ static void test_repetition_of_a_rejected_record_is_not_confirmed_with_it(void *
     rig_stop(r);
 }
 
-static void test_purge_removes_all_but_leased_and_moving_messages(void **state)
+TEST(test_purge_removes_all_but_leased_and_moving_messages)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 10, MESSAGE(.due_in_ms = 100));
     rig_publish(r, 1000, PLAIN);
@@ -220,9 +207,8 @@ static void test_purge_removes_all_but_leased_and_moving_messages(void **state)
     rig_stop(r);
 }
 
-static void test_retention_without_hold_counts_lost_messages(void **state)
+TEST(test_retention_without_hold_counts_lost_messages)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;hold=false");
     rig_publish(r, 2, MESSAGE(.due_in_ms = 100));
     rig_publish(r, 8, PLAIN);
@@ -238,9 +224,8 @@ static void test_retention_without_hold_counts_lost_messages(void **state)
     rig_stop(r);
 }
 
-static void test_scan_lists_each_state_in_steps(void **state)
+TEST(test_scan_lists_each_state_in_steps)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, MESSAGE(.due_in_ms = 1000));
     rig_publish(r, 5000, PLAIN);
@@ -264,9 +249,8 @@ static void test_scan_lists_each_state_in_steps(void **state)
     rig_stop(r);
 }
 
-static void test_scan_discards_and_redrives_selected_messages_of_the_backlog(void **state)
+TEST(test_scan_discards_and_redrives_selected_messages_of_the_backlog)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 100));
     for (int i = 1; i <= 6; i++)
@@ -286,9 +270,8 @@ static void test_scan_discards_and_redrives_selected_messages_of_the_backlog(voi
     rig_stop(r);
 }
 
-static void test_auto_delete_waits_for_a_consumer_and_for_the_grace(void **state)
+TEST(test_auto_delete_waits_for_a_consumer_and_for_the_grace)
 {
-    (void)state;
     struct rig *r = rig_start("auto-delete=true");
     rig_run(r, 10000);
     rig_consume(r, 1, 1);
@@ -312,9 +295,8 @@ static int redeclare(struct rig *r)
     return rig_await(r)->error;
 }
 
-static void test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_metadata(void **state)
+TEST(test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_metadata)
 {
-    (void)state;
     struct rig *r = rig_start("auto-delete=true");
     r->metadata->version = 1; /* The leader reserves 0 for a consumer that was lost. */
     rig_consume(r, 1, 1);
@@ -332,9 +314,8 @@ static void test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_m
     rig_stop(r);
 }
 
-static void test_auto_delete_after_an_election_waits_only_for_recorded_consumers(void **state)
+TEST(test_auto_delete_after_an_election_waits_only_for_recorded_consumers)
 {
-    (void)state;
     struct rig *r = rig_start("auto-delete=true");
     rig_consume(r, 1, 1);
     rig_consume(r, 2, 1);
@@ -351,9 +332,8 @@ static void test_auto_delete_after_an_election_waits_only_for_recorded_consumers
     rig_stop(r);
 }
 
-static void test_election_does_not_revive_a_queue_that_was_not_doomed_yet(void **state)
+TEST(test_election_does_not_revive_a_queue_that_was_not_doomed_yet)
 {
-    (void)state;
     struct rig *r = rig_start("auto-delete=true");
     rig_consume(r, 1, 1);
     r->metadata_is_stale = true;
@@ -367,9 +347,8 @@ static void test_election_does_not_revive_a_queue_that_was_not_doomed_yet(void *
     rig_stop(r);
 }
 
-static void test_expires_restarts_with_each_use(void **state)
+TEST(test_expires_restarts_with_each_use)
 {
-    (void)state;
     struct rig *r = rig_start("expires=1s");
     rig_attach(r, 1, ATTACH());
     rig_run(r, 900);
@@ -382,9 +361,8 @@ static void test_expires_restarts_with_each_use(void **state)
     rig_stop(r);
 }
 
-static void test_deleted_queue_detaches_its_holders_and_releases_the_log(void **state)
+TEST(test_deleted_queue_detaches_its_holders_and_releases_the_log)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 2, PLAIN);
     rig_consume(r, 1, 1);
@@ -397,9 +375,8 @@ static void test_deleted_queue_detaches_its_holders_and_releases_the_log(void **
     rig_stop(r);
 }
 
-static void test_log_without_queues_has_no_leader_state_and_no_snapshot(void **state)
+TEST(test_log_without_queues_has_no_leader_state_and_no_snapshot)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     struct bytes snapshot = {0};
     r->leader->log.listener->snapshot(r->leader->log.listener_data, &snapshot);
@@ -408,10 +385,9 @@ static void test_log_without_queues_has_no_leader_state_and_no_snapshot(void **s
     rig_stop(r);
 }
 
-static void test_outdated_settings_discard_nothing(void **state)
+TEST(test_outdated_settings_discard_nothing)
 {
     static const char *const outdated[] = {"ttl=10ms", "max-length=0"};
-    (void)state;
     for (size_t i = 0; i < sizeof outdated / sizeof outdated[0]; i++) {
         char settings[64];
         snprintf(settings, sizeof settings, "dead-letter=drop;%s", outdated[i]);
@@ -440,11 +416,10 @@ static void set_policy_ttl(struct rig *r, const char *ttl)
 }
 
 /* The results are those of RabbitMQ 4.2, for classic and quorum queues. */
-static void test_message_keeps_the_ttl_of_the_policy_at_its_arrival(void **state)
+TEST(test_message_keeps_the_ttl_of_the_policy_at_its_arrival)
 {
     static const char *const cases[][3] = {
         {"none", "1s", "0-1"}, {"1h", "1s", "0-1"}, {"1s", "1h", "2-3"}, {"1s", "none", "2-3"}};
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct rig *r = rig_start("dead-letter=drop");
         for (size_t k = 0; k < 2; k++) {
@@ -462,9 +437,8 @@ static void test_message_keeps_the_ttl_of_the_policy_at_its_arrival(void **state
     }
 }
 
-static void test_many_changes_of_a_policy_ttl_shorten_no_lifetime(void **state)
+TEST(test_many_changes_of_a_policy_ttl_shorten_no_lifetime)
 {
-    (void)state;
     struct rig *r = rig_start("dead-letter=drop");
     for (unsigned i = 0; i < 2 * PERIODS_MAX; i++) {
         set_policy_ttl(r, i % 2 == 0 ? "1h" : "1s");
@@ -479,9 +453,8 @@ static void test_many_changes_of_a_policy_ttl_shorten_no_lifetime(void **state)
     rig_stop(r);
 }
 
-static void test_delayed_message_gets_the_policy_ttl_of_its_due_time(void **state)
+TEST(test_delayed_message_gets_the_policy_ttl_of_its_due_time)
 {
-    (void)state;
     struct rig *r = rig_start("dead-letter=drop");
     rig_publish(r, 1, MESSAGE(.due_in_ms = 500));
     rig_run(r, 100);
@@ -491,9 +464,8 @@ static void test_delayed_message_gets_the_policy_ttl_of_its_due_time(void **stat
     rig_stop(r);
 }
 
-static void test_outdated_policy_ttl_does_not_stay_with_new_messages(void **state)
+TEST(test_outdated_policy_ttl_does_not_stay_with_new_messages)
 {
-    (void)state;
     struct rig *r = rig_start("dead-letter=drop");
     set_policy_ttl(r, "10ms");
     r->metadata_is_stale = true;
@@ -508,9 +480,8 @@ static void test_outdated_policy_ttl_does_not_stay_with_new_messages(void **stat
     rig_stop(r);
 }
 
-static void test_count_of_backlog_survives_elections_and_other_settings(void **state)
+TEST(test_count_of_backlog_survives_elections_and_other_settings)
 {
-    (void)state;
     struct rig *r = rig_start("max-bytes=20000000;overflow=reject-publish");
     for (unsigned i = 0; i < 100; i++) {
         rig_publish(r, 2, MESSAGE(.body_size = 100000));
@@ -528,40 +499,4 @@ static void test_count_of_backlog_survives_elections_and_other_settings(void **s
     assert_verdicts(r, ERR_QUEUE_FULL, "aaf");
     assert_in_range(r->log_reads, 0, 4);
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_ttl_expires_on_time_behind_a_delayed_head),
-        cmocka_unit_test(test_expired_message_behind_the_head_is_not_delivered),
-        cmocka_unit_test(test_ttl_of_zero_delivers_immediately_or_expires),
-        cmocka_unit_test(test_message_keeps_the_ttl_of_the_policy_at_its_arrival),
-        cmocka_unit_test(test_many_changes_of_a_policy_ttl_shorten_no_lifetime),
-        cmocka_unit_test(test_delayed_message_gets_the_policy_ttl_of_its_due_time),
-        cmocka_unit_test(test_outdated_policy_ttl_does_not_stay_with_new_messages),
-        cmocka_unit_test(test_nothing_expires_while_the_clock_is_untrusted),
-        cmocka_unit_test(test_drop_head_counts_only_ready_messages),
-        cmocka_unit_test(test_max_bytes_counts_bodies_of_returned_messages_too),
-        cmocka_unit_test(test_lowered_max_length_drops_a_cold_backlog),
-        cmocka_unit_test(test_max_length_of_a_filtered_queue_counts_matches),
-        cmocka_unit_test(test_reject_publish_gives_a_verdict_per_record),
-        cmocka_unit_test(test_reject_publish_accepts_batches_for_a_waiting_consumer),
-        cmocka_unit_test(test_reject_publish_dlx_dead_letters_the_rejected_records),
-        cmocka_unit_test(test_repetition_of_a_rejected_record_is_not_confirmed_with_it),
-        cmocka_unit_test(test_purge_removes_all_but_leased_and_moving_messages),
-        cmocka_unit_test(test_retention_without_hold_counts_lost_messages),
-        cmocka_unit_test(test_scan_lists_each_state_in_steps),
-        cmocka_unit_test(test_scan_discards_and_redrives_selected_messages_of_the_backlog),
-        cmocka_unit_test(test_auto_delete_waits_for_a_consumer_and_for_the_grace),
-        cmocka_unit_test(test_declaration_does_not_revive_a_queue_whose_deletion_awaits_the_metadata),
-        cmocka_unit_test(test_auto_delete_after_an_election_waits_only_for_recorded_consumers),
-        cmocka_unit_test(test_election_does_not_revive_a_queue_that_was_not_doomed_yet),
-        cmocka_unit_test(test_expires_restarts_with_each_use),
-        cmocka_unit_test(test_deleted_queue_detaches_its_holders_and_releases_the_log),
-        cmocka_unit_test(test_log_without_queues_has_no_leader_state_and_no_snapshot),
-        cmocka_unit_test(test_outdated_settings_discard_nothing),
-        cmocka_unit_test(test_count_of_backlog_survives_elections_and_other_settings),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

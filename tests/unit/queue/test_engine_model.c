@@ -340,9 +340,8 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *re
     return violation;
 }
 
-static void test_model_with_random_faults_keeps_the_invariants(void **state)
+TEST(test_model_with_random_faults_keeps_the_invariants)
 {
-    (void)state;
     uint64_t relocated = 0;
     for (uint64_t seed = 0; seed < SEEDS + SEEDS_WITH_HOLES; seed++) {
         const char *violation = run_model(seed, SABOTAGES, &relocated);
@@ -353,9 +352,8 @@ static void test_model_with_random_faults_keeps_the_invariants(void **state)
     assert_true(relocated > 0);
 }
 
-static void test_model_with_a_sabotage_finds_a_violation(void **state)
+TEST(test_model_with_a_sabotage_finds_a_violation)
 {
-    (void)state;
     const enum sabotage sabotages[] = {SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_OPEN_RANGE_TRIMMED,
                                        SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY,
                                        SABOTAGE_ABORTED_QUEUED};
@@ -440,9 +438,8 @@ static void step_with_limits(struct model *m, const char *fixed)
     rig_run(r, draw(m, 8));
 }
 
-static void test_counts_with_changing_limits_cover_every_message_once(void **state)
+TEST(test_counts_with_changing_limits_cover_every_message_once)
 {
-    (void)state;
     static const char *const variants[] = {"", ";order=key", ";priorities=4"};
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         struct model *m = create_model(variants[seed % 3], seed);
@@ -457,14 +454,4 @@ static void test_counts_with_changing_limits_cover_every_message_once(void **sta
         rig_stop(r);
         free(m);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_model_with_random_faults_keeps_the_invariants),
-        cmocka_unit_test(test_model_with_a_sabotage_finds_a_violation),
-        cmocka_unit_test(test_counts_with_changing_limits_cover_every_message_once),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

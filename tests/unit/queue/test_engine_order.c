@@ -8,9 +8,8 @@
 
 static const struct rig_message PLAIN = {0};
 
-static void test_delayed_messages_arrive_in_due_order_without_state(void **state)
+TEST(test_delayed_messages_arrive_in_due_order_without_state)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 10);
     rig_stage(r, MESSAGE(.due_in_ms = 300));
@@ -32,9 +31,8 @@ static void test_delayed_messages_arrive_in_due_order_without_state(void **state
     rig_stop(r);
 }
 
-static void test_overdue_messages_keep_their_due_order(void **state)
+TEST(test_overdue_messages_keep_their_due_order)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_stage(r, MESSAGE(.due_in_ms = 30));
     rig_stage(r, MESSAGE(.due_in_ms = 20));
@@ -46,9 +44,8 @@ static void test_overdue_messages_keep_their_due_order(void **state)
     rig_stop(r);
 }
 
-static void test_overdue_messages_around_a_backlog_keep_their_due_order(void **state)
+TEST(test_overdue_messages_around_a_backlog_keep_their_due_order)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, MESSAGE(.due_in_ms = 150));
     rig_publish(r, 1, PLAIN);
@@ -64,9 +61,8 @@ static void test_overdue_messages_around_a_backlog_keep_their_due_order(void **s
     rig_stop(r);
 }
 
-static void test_delayed_count_is_exact_behind_a_backlog(void **state)
+TEST(test_delayed_count_is_exact_behind_a_backlog)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 3, PLAIN);
     rig_publish(r, 5000, MESSAGE(.due_in_ms = 1000));
@@ -77,9 +73,8 @@ static void test_delayed_count_is_exact_behind_a_backlog(void **state)
     rig_stop(r);
 }
 
-static void test_delayed_messages_survive_an_election_without_the_index(void **state)
+TEST(test_delayed_messages_survive_an_election_without_the_index)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 5000, MESSAGE(.due_in_ms = 1000));
     rig_run(r, 10);
@@ -93,9 +88,8 @@ static void test_delayed_messages_survive_an_election_without_the_index(void **s
     rig_stop(r);
 }
 
-static void test_steady_delayed_traffic_does_not_pin_the_log(void **state)
+TEST(test_steady_delayed_traffic_does_not_pin_the_log)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 1000);
     for (int64_t offset = 0; offset < 300; offset++) {
@@ -109,9 +103,8 @@ static void test_steady_delayed_traffic_does_not_pin_the_log(void **state)
     rig_stop(r);
 }
 
-static void test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time(void **state)
+TEST(test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 10);
     r->clock_shift_ms = 10000;
@@ -124,9 +117,8 @@ static void test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time(voi
     rig_stop(r);
 }
 
-static void test_waiting_ranges_before_a_lease_count_against_the_open_limit(void **state)
+TEST(test_waiting_ranges_before_a_lease_count_against_the_open_limit)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;order=key");
     r->env->small_thresholds = 1u << THRESHOLD_OPEN_MESSAGES;
     uint64_t limit = open_messages_limit(r->env);
@@ -139,9 +131,8 @@ static void test_waiting_ranges_before_a_lease_count_against_the_open_limit(void
     rig_stop(r);
 }
 
-static void test_keyed_messages_that_are_not_due_count_against_the_open_limit(void **state)
+TEST(test_keyed_messages_that_are_not_due_count_against_the_open_limit)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;order=key");
     r->env->small_thresholds = 1u << THRESHOLD_OPEN_MESSAGES;
     uint64_t limit = open_messages_limit(r->env);
@@ -156,9 +147,8 @@ static void test_keyed_messages_that_are_not_due_count_against_the_open_limit(vo
     rig_stop(r);
 }
 
-static void test_higher_priority_is_delivered_first(void **state)
+TEST(test_higher_priority_is_delivered_first)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=4;default-priority=1");
     rig_publish(r, 2, MESSAGE(.priority = "0"));
     rig_publish(r, 2, PLAIN);
@@ -177,9 +167,8 @@ static void test_higher_priority_is_delivered_first(void **state)
 }
 
 /* The messages are large, so that the cursors skip blocks with the side index. */
-static void test_quorum_queue_keeps_the_order_of_the_normal_priorities(void **state)
+TEST(test_quorum_queue_keeps_the_order_of_the_normal_priorities)
 {
-    (void)state;
     struct rig *r = rig_start("amqp-type=quorum;priorities=32;default-priority=4");
     static const char *const priorities[] = {"0", NULL, "4", "5", "1", "31", "200", "0", "30"};
     for (unsigned i = 0; i < 9; i++)
@@ -191,9 +180,8 @@ static void test_quorum_queue_keeps_the_order_of_the_normal_priorities(void **st
     rig_stop(r);
 }
 
-static void test_all_256_priorities_differ_also_when_delayed_and_after_an_election(void **state)
+TEST(test_all_256_priorities_differ_also_when_delayed_and_after_an_election)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=256");
     static const char *const priorities[] = {"31", "63", "32", "127", "254", "128"};
     for (unsigned i = 0; i < 6; i++)
@@ -209,9 +197,8 @@ static void test_all_256_priorities_differ_also_when_delayed_and_after_an_electi
     rig_stop(r);
 }
 
-static void test_key_stays_blocked_during_a_backoff(void **state)
+TEST(test_key_stays_blocked_during_a_backoff)
 {
-    (void)state;
     struct rig *r = rig_start("order=key;backoff-min=100ms;jitter=0");
     rig_publish(r, 2, MESSAGE(.key = "a"));
     rig_publish(r, 1, MESSAGE(.key = "b"));
@@ -226,9 +213,8 @@ static void test_key_stays_blocked_during_a_backoff(void **state)
     rig_stop(r);
 }
 
-static void test_delayed_message_blocks_its_key(void **state)
+TEST(test_delayed_message_blocks_its_key)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     rig_publish(r, 1, MESSAGE(.key = "a", .due_in_ms = 100));
     rig_publish(r, 1, MESSAGE(.key = "a"));
@@ -238,9 +224,8 @@ static void test_delayed_message_blocks_its_key(void **state)
     rig_stop(r);
 }
 
-static void test_hot_key_fills_the_state_and_is_named(void **state)
+TEST(test_hot_key_fills_the_state_and_is_named)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     for (int i = 0; i < 66; i++)
         rig_publish(r, 1000, MESSAGE(.key = "hot"));
@@ -253,9 +238,8 @@ static void test_hot_key_fills_the_state_and_is_named(void **state)
     rig_stop(r);
 }
 
-static void test_filter_passes_other_records_without_consumers(void **state)
+TEST(test_filter_passes_other_records_without_consumers)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;filter=color = 'red'");
     rig_publish(r, 10000, MESSAGE(.color = "blue"));
     rig_publish(r, 1, MESSAGE(.color = "red"));
@@ -270,9 +254,8 @@ static void test_filter_passes_other_records_without_consumers(void **state)
     rig_stop(r);
 }
 
-static void test_attached_queues_start_at_either_end_and_are_independent(void **state)
+TEST(test_attached_queues_start_at_either_end_and_are_independent)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 2, MESSAGE(.due_in_ms = 50));
     rig_consume(r, 1, 10);
@@ -305,9 +288,8 @@ static unsigned count_advances(const struct rig *r)
     return count;
 }
 
-static void test_lone_message_of_any_level_moves_the_idle_cursors_together(void **state)
+TEST(test_lone_message_of_any_level_moves_the_idle_cursors_together)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=256");
     rig_consume(r, 1, MESSAGE_PRIORITY_LEVELS);
     for (int level = 0; level < MESSAGE_PRIORITY_LEVELS; level++) {
@@ -322,9 +304,8 @@ static void test_lone_message_of_any_level_moves_the_idle_cursors_together(void 
     rig_stop(r);
 }
 
-static void test_pass_visits_only_the_levels_with_a_ready_message(void **state)
+TEST(test_pass_visits_only_the_levels_with_a_ready_message)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=256");
     rig_publish(r, 1, MESSAGE(.priority = "255"));
     rig_publish(r, 1, MESSAGE(.priority = "64", .due_in_ms = 10));
@@ -339,9 +320,8 @@ static void test_pass_visits_only_the_levels_with_a_ready_message(void **state)
     rig_stop(r);
 }
 
-static void test_rate_limits_the_leases_and_can_change(void **state)
+TEST(test_rate_limits_the_leases_and_can_change)
 {
-    (void)state;
     struct rig *r = rig_start("rate=1000");
     rig_publish(r, 20000, PLAIN);
     rig_consume(r, 1, 20000);
@@ -354,9 +334,8 @@ static void test_rate_limits_the_leases_and_can_change(void **state)
     rig_stop(r);
 }
 
-static void test_paused_queue_leases_nothing(void **state)
+TEST(test_paused_queue_leases_nothing)
 {
-    (void)state;
     struct rig *r = rig_start("paused=true");
     rig_publish(r, 1, PLAIN);
     rig_consume(r, 1, 1);
@@ -366,9 +345,8 @@ static void test_paused_queue_leases_nothing(void **state)
     rig_stop(r);
 }
 
-static void test_tripped_breaker_returns_messages_in_flight_until_the_resume(void **state)
+TEST(test_tripped_breaker_returns_messages_in_flight_until_the_resume)
 {
-    (void)state;
     struct rig *r = rig_start("max-attempts=1;breaker=20;breaker-window=10");
     rig_publish(r, 10, PLAIN);
     rig_consume(r, 1, 10);
@@ -393,9 +371,8 @@ static void test_tripped_breaker_returns_messages_in_flight_until_the_resume(voi
     rig_stop(r);
 }
 
-static void test_breaker_of_another_partition_returns_rejected_messages(void **state)
+TEST(test_breaker_of_another_partition_returns_rejected_messages)
 {
-    (void)state;
     struct rig *r = rig_start("breaker=20");
     rig_publish(r, 2, PLAIN);
     rig_consume(r, 1, 2);
@@ -406,9 +383,8 @@ static void test_breaker_of_another_partition_returns_rejected_messages(void **s
     rig_stop(r);
 }
 
-static void test_breaker_stops_leasing_immediately_and_resume_resets_it(void **state)
+TEST(test_breaker_stops_leasing_immediately_and_resume_resets_it)
 {
-    (void)state;
     struct rig *r = rig_start("breaker=20;breaker-window=10");
     rig_publish(r, 20, PLAIN);
     rig_consume(r, 1, 10);
@@ -441,9 +417,8 @@ static int publish_for_queue(struct rig *r, uint64_t queue_id)
     return rig_await(r)->error;
 }
 
-static void test_publish_to_attached_queue_waits_until_its_start_is_committed(void **state)
+TEST(test_publish_to_attached_queue_waits_until_its_start_is_committed)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     assert_int_equal(publish_for_queue(r, 1), ERR_QUEUE_LOADING);
     r->holds_commits = true;
@@ -472,9 +447,8 @@ static void test_publish_to_attached_queue_waits_until_its_start_is_committed(vo
 }
 
 /* A replica with a full disk deletes records that its successor still has. */
-static void test_timer_finds_records_that_the_predecessor_lost_and_delivers_them(void **state)
+TEST(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 1, MESSAGE(.due_in_ms = 2000));
     rig_publish(r, 1, MESSAGE(0));
@@ -518,18 +492,16 @@ static uint64_t filter_backlog(const char *settings, enum sabotage sabotage)
     return peak;
 }
 
-static void test_costly_filters_take_turns_and_select_the_same_records(void **state)
+TEST(test_costly_filters_take_turns_and_select_the_same_records)
 {
-    (void)state;
     const char *settings = "topic=t;start=earliest;filter=body.a + body.b = body.c + body.d OR color = 'red'";
     assert_in_range(filter_backlog(settings, SABOTAGE_NONE), PACE_ITERATION_COST, 2 * PACE_ITERATION_COST);
     assert_true(filter_backlog(settings, SABOTAGE_WORK_UNLIMITED) > 10 * PACE_ITERATION_COST);
 }
 
-static void test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker(void **state)
+TEST(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker)
 {
     static char key[100 * 1000];
-    (void)state;
     memset(key, 'k', sizeof(key) - 1);
     struct rig *r =
         rig_start("topic=t;filter=key LIKE '%a' OR key LIKE '%b' OR key LIKE '%c' OR key LIKE '%d'");
@@ -547,9 +519,8 @@ static void test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker(
     rig_stop(r);
 }
 
-static void test_queues_that_take_turns_become_idle(void **state)
+TEST(test_queues_that_take_turns_become_idle)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     r->env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
     for (uint64_t id = 1; id < RIG_QUEUES; id++)
@@ -577,9 +548,8 @@ static void compete(struct pace *pace)
         ;
 }
 
-static void test_lower_priority_waits_briefly_for_the_search_of_a_higher_one(void **state)
+TEST(test_lower_priority_waits_briefly_for_the_search_of_a_higher_one)
 {
-    (void)state;
     struct rig *r = rig_start("");
     r->env->small_thresholds = 1u << THRESHOLD_LOOP_WORK;
     rig_attach(r, 1, ATTACH(.is_consumer = true, .priority = 1, .selector = "color = 'red'"));
@@ -595,9 +565,8 @@ static void test_lower_priority_waits_briefly_for_the_search_of_a_higher_one(voi
 }
 
 /* The queue once ended each poll as stalled, announced the message in its turn, and was polled again. */
-static void test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket(void **state)
+TEST(test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket)
 {
-    (void)state;
     char *selectors[] = {"", "color = 'red'"};
     for (size_t i = 0; i < sizeof(selectors) / sizeof(selectors[0]); i++) {
         struct rig *r = rig_start("topic=t");
@@ -631,9 +600,8 @@ static void publish_waiting(struct rig *r, unsigned count)
     rig_run(r, 50);
 }
 
-static void test_full_pool_of_ranges_is_reported_and_follows_each_leader(void **state)
+TEST(test_full_pool_of_ranges_is_reported_and_follows_each_leader)
 {
-    (void)state;
     enum { OTHER_LOGS = 50000, MESSAGES = 3000 };
     struct rig *r = rig_start("topic=t;order=key");
     limit_configure(r->env, LIMIT_OPEN_RANGES, OTHER_LOGS);
@@ -659,9 +627,8 @@ static void test_full_pool_of_ranges_is_reported_and_follows_each_leader(void **
     rig_stop(r);
 }
 
-static void test_one_queue_leaves_a_part_of_the_ranges_to_the_others(void **state)
+TEST(test_one_queue_leaves_a_part_of_the_ranges_to_the_others)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;order=key");
     limit_override(r->env, LIMIT_PARTITION_RANGES, 2000);
     publish_waiting(r, 2000);
@@ -670,9 +637,8 @@ static void test_one_queue_leaves_a_part_of_the_ranges_to_the_others(void **stat
     rig_stop(r);
 }
 
-static void test_backlog_of_one_key_stops_at_half_of_the_ranges(void **state)
+TEST(test_backlog_of_one_key_stops_at_half_of_the_ranges)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     limit_override(r->env, LIMIT_PARTITION_RANGES, 3000);
     rig_publish(r, 2000, MESSAGE(.key = "a"));
@@ -682,45 +648,4 @@ static void test_backlog_of_one_key_stops_at_half_of_the_ranges(void **state)
     assert_int_equal(limit_used(r->env, LIMIT_BLOCKED_MESSAGES), limit_value(r->env, LIMIT_BLOCKED_MESSAGES));
     assert_string_equal(rig_describe(r)->hot_key, "a");
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delayed_messages_arrive_in_due_order_without_state),
-        cmocka_unit_test(test_overdue_messages_keep_their_due_order),
-        cmocka_unit_test(test_overdue_messages_around_a_backlog_keep_their_due_order),
-        cmocka_unit_test(test_delayed_count_is_exact_behind_a_backlog),
-        cmocka_unit_test(test_delayed_messages_survive_an_election_without_the_index),
-        cmocka_unit_test(test_steady_delayed_traffic_does_not_pin_the_log),
-        cmocka_unit_test(test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time),
-        cmocka_unit_test(test_waiting_ranges_before_a_lease_count_against_the_open_limit),
-        cmocka_unit_test(test_keyed_messages_that_are_not_due_count_against_the_open_limit),
-        cmocka_unit_test(test_higher_priority_is_delivered_first),
-        cmocka_unit_test(test_quorum_queue_keeps_the_order_of_the_normal_priorities),
-        cmocka_unit_test(test_all_256_priorities_differ_also_when_delayed_and_after_an_election),
-        cmocka_unit_test(test_key_stays_blocked_during_a_backoff),
-        cmocka_unit_test(test_delayed_message_blocks_its_key),
-        cmocka_unit_test(test_hot_key_fills_the_state_and_is_named),
-        cmocka_unit_test(test_filter_passes_other_records_without_consumers),
-        cmocka_unit_test(test_attached_queues_start_at_either_end_and_are_independent),
-        cmocka_unit_test(test_lone_message_of_any_level_moves_the_idle_cursors_together),
-        cmocka_unit_test(test_pass_visits_only_the_levels_with_a_ready_message),
-        cmocka_unit_test(test_rate_limits_the_leases_and_can_change),
-        cmocka_unit_test(test_paused_queue_leases_nothing),
-        cmocka_unit_test(test_tripped_breaker_returns_messages_in_flight_until_the_resume),
-        cmocka_unit_test(test_breaker_of_another_partition_returns_rejected_messages),
-        cmocka_unit_test(test_breaker_stops_leasing_immediately_and_resume_resets_it),
-        cmocka_unit_test(test_publish_to_attached_queue_waits_until_its_start_is_committed),
-        cmocka_unit_test(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them),
-        cmocka_unit_test(test_costly_filters_take_turns_and_select_the_same_records),
-        cmocka_unit_test(test_record_that_is_too_costly_for_the_loop_is_filtered_by_a_worker),
-        cmocka_unit_test(test_queues_that_take_turns_become_idle),
-        cmocka_unit_test(test_lower_priority_waits_briefly_for_the_search_of_a_higher_one),
-        cmocka_unit_test(test_poll_awaits_a_turn_while_another_queue_waits_for_the_bucket),
-        cmocka_unit_test(test_full_pool_of_ranges_is_reported_and_follows_each_leader),
-        cmocka_unit_test(test_one_queue_leaves_a_part_of_the_ranges_to_the_others),
-        cmocka_unit_test(test_backlog_of_one_key_stops_at_half_of_the_ranges),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

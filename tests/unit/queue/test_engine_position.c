@@ -22,7 +22,7 @@ static void assert_position(struct rig *r, int64_t ack_floor, int64_t next_offse
     assert_int_equal(stats->end_offset, end_offset);
 }
 
-static void test_start_offset_is_limited_to_the_log(void **state)
+TEST(test_start_offset_is_limited_to_the_log)
 {
     static const struct {
         const char *settings;
@@ -31,7 +31,6 @@ static void test_start_offset_is_limited_to_the_log(void **state)
                  {"topic=t;start-offsets=0:1", 2},
                  {"topic=t;start-offsets=0:99", 10},
                  {"topic=t;start-offsets=1:5;start=earliest", 2}};
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rig *r = rig_start(NULL);
         rig_publish(r, 10, MESSAGE(0));
@@ -43,11 +42,10 @@ static void test_start_offset_is_limited_to_the_log(void **state)
     }
 }
 
-static void test_start_time_is_found_after_an_election_and_an_error(void **state)
+TEST(test_start_time_is_found_after_an_election_and_an_error)
 {
     struct rig *r = rig_start(NULL);
     char settings[64];
-    (void)state;
     rig_publish(r, 3, MESSAGE(0));
     rig_run(r, 100);
     snprintf(settings, sizeof(settings), "topic=t;start-time=%" PRId64, rig_now_ms(r));
@@ -67,10 +65,9 @@ static void test_start_time_is_found_after_an_election_and_an_error(void **state
     rig_stop(r);
 }
 
-static void test_deleted_queue_does_not_return_under_a_leader_with_old_metadata(void **state)
+TEST(test_deleted_queue_does_not_return_under_a_leader_with_old_metadata)
 {
     static const char *const settings[] = {"topic=t;start=earliest", ""};
-    (void)state;
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         struct rig *r = rig_start(settings[i]);
         rig_publish(r, 2, MESSAGE(0));
@@ -91,10 +88,9 @@ static void test_deleted_queue_does_not_return_under_a_leader_with_old_metadata(
     }
 }
 
-static void test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_one(void **state)
+TEST(test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_one)
 {
     struct rig *r = rig_start(NULL);
-    (void)state;
     rig_publish(r, 3, MESSAGE(0));
     rig_run(r, 5);
     r->search_error = ERR_REPLICA_FAILED;
@@ -113,10 +109,9 @@ static void test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_
     rig_stop(r);
 }
 
-static void test_seek_backward_delivers_settled_open_and_delayed_messages_as_new(void **state)
+TEST(test_seek_backward_delivers_settled_open_and_delayed_messages_as_new)
 {
     struct rig *r = rig_start("topic=t");
-    (void)state;
     rig_publish(r, 4, MESSAGE(0));
     rig_publish(r, 1, MESSAGE(.due_in_ms = 50));
     rig_publish(r, 1, MESSAGE(.due_in_ms = 5000));
@@ -140,10 +135,9 @@ static void test_seek_backward_delivers_settled_open_and_delayed_messages_as_new
     rig_stop(r);
 }
 
-static void test_seek_is_rejected_with_a_consumer_a_lease_or_a_move(void **state)
+TEST(test_seek_is_rejected_with_a_consumer_a_lease_or_a_move)
 {
     struct rig *r = rig_start("topic=t");
-    (void)state;
     rig_consume(r, 1, 1);
     assert_int_equal(seek(r, 0)->error, ERR_IN_USE);
     rig_publish(r, 1, MESSAGE(0));
@@ -155,10 +149,9 @@ static void test_seek_is_rejected_with_a_consumer_a_lease_or_a_move(void **state
     rig_stop(r);
 }
 
-static void test_deliveries_are_counted_and_survive_an_election(void **state)
+TEST(test_deliveries_are_counted_and_survive_an_election)
 {
     struct rig *r = rig_start("");
-    (void)state;
     rig_publish(r, 10, MESSAGE(0));
     rig_consume(r, 1, 1);
     assert_received(r, 1, "0");
@@ -175,10 +168,9 @@ static void test_deliveries_are_counted_and_survive_an_election(void **state)
     rig_stop(r);
 }
 
-static void test_max_in_flight_limits_all_holders_across_an_election(void **state)
+TEST(test_max_in_flight_limits_all_holders_across_an_election)
 {
     struct rig *r = rig_start("max-in-flight=3");
-    (void)state;
     rig_publish(r, 10, MESSAGE(0));
     rig_consume(r, 1, 10);
     assert_received(r, 1, "0-2");
@@ -193,10 +185,9 @@ static void test_max_in_flight_limits_all_holders_across_an_election(void **stat
     rig_stop(r);
 }
 
-static void test_dead_letter_on_failed_drops_expired_and_excess_messages(void **state)
+TEST(test_dead_letter_on_failed_drops_expired_and_excess_messages)
 {
     struct rig *r = rig_start("dead-letter-on=failed;ttl=1s;max-length=2;max-attempts=1");
-    (void)state;
     rig_consume(r, 1, 2);
     rig_publish(r, 5, MESSAGE(0));
     assert_received(r, 1, "0-1");
@@ -225,9 +216,8 @@ static struct rig *start_with_long_backlog(struct rig_message second)
     return r;
 }
 
-static void test_start_or_seek_before_a_long_backlog_does_not_read_it(void **state)
+TEST(test_start_or_seek_before_a_long_backlog_does_not_read_it)
 {
-    (void)state;
     for (int seeks = 0; seeks < 2; seeks++) {
         struct rig *r = start_with_long_backlog(MESSAGE(0));
         rig_define(r, 1, seeks ? "topic=t" : "topic=t;start=earliest");
@@ -246,9 +236,8 @@ static void test_start_or_seek_before_a_long_backlog_does_not_read_it(void **sta
     }
 }
 
-static void test_delayed_record_starts_the_index_in_the_background(void **state)
+TEST(test_delayed_record_starts_the_index_in_the_background)
 {
-    (void)state;
     for (int selects = 0; selects < 2; selects++) {
         struct rig *r = start_with_long_backlog(MESSAGE(.color = "red", .due_in_ms = 5000));
         rig_define(r, 1, "topic=t;start=earliest");
@@ -263,22 +252,4 @@ static void test_delayed_record_starts_the_index_in_the_background(void **state)
         assert_received(r, 1, "1");
         rig_stop(r);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_start_offset_is_limited_to_the_log),
-        cmocka_unit_test(test_start_time_is_found_after_an_election_and_an_error),
-        cmocka_unit_test(test_deleted_queue_does_not_return_under_a_leader_with_old_metadata),
-        cmocka_unit_test(test_queue_that_searches_its_start_survives_the_deletion_of_a_newer_one),
-        cmocka_unit_test(test_seek_backward_delivers_settled_open_and_delayed_messages_as_new),
-        cmocka_unit_test(test_seek_is_rejected_with_a_consumer_a_lease_or_a_move),
-        cmocka_unit_test(test_deliveries_are_counted_and_survive_an_election),
-        cmocka_unit_test(test_max_in_flight_limits_all_holders_across_an_election),
-        cmocka_unit_test(test_dead_letter_on_failed_drops_expired_and_excess_messages),
-        cmocka_unit_test(test_start_or_seek_before_a_long_backlog_does_not_read_it),
-        cmocka_unit_test(test_delayed_record_starts_the_index_in_the_background),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

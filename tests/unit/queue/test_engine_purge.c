@@ -12,10 +12,9 @@ static void send_purge(struct rig *r, bool includes_delayed)
     rig_send(r, 0, &FRAME(PURGE, purge, &purge), NULL);
 }
 
-static void test_purge_spares_only_what_an_exchange_still_delays(void **state)
+TEST(test_purge_spares_only_what_an_exchange_still_delays)
 {
     static const char *const settings[] = {"", "priorities=3", "max-length=100", "ttl=10s"};
-    (void)state;
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         struct rig *r = rig_start(settings[i]);
         rig_publish(r, 1, HELD(60000));
@@ -41,9 +40,8 @@ static void test_purge_spares_only_what_an_exchange_still_delays(void **state)
     }
 }
 
-static void test_purge_with_delayed_spares_nothing(void **state)
+TEST(test_purge_with_delayed_spares_nothing)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 2, HELD(60000));
     send_purge(r, true);
@@ -53,10 +51,9 @@ static void test_purge_with_delayed_spares_nothing(void **state)
 }
 
 /* There are more separate runs of ordinary messages, and of overdue ones, than skipped ranges. */
-static void test_purge_of_long_mixed_backlog_continues_after_an_election(void **state)
+TEST(test_purge_of_long_mixed_backlog_continues_after_an_election)
 {
     enum { BATCHES = 40, BATCH = 1000 };
-    (void)state;
     struct rig *r = rig_start("");
     for (unsigned batch = 0; batch < BATCHES; batch++) {
         for (unsigned i = 0; i < BATCH; i++) {
@@ -82,10 +79,9 @@ static void test_purge_of_long_mixed_backlog_continues_after_an_election(void **
     rig_stop(r);
 }
 
-static void test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared_one(void **state)
+TEST(test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared_one)
 {
     enum { COUNT = 40000 };
-    (void)state;
     for (int has_spared = 0; has_spared < 2; has_spared++) {
         struct rig *r = rig_start("");
         rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS, .is_delayed_by_exchange = has_spared));
@@ -103,9 +99,8 @@ static void test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared
     }
 }
 
-static void test_purge_reads_no_delayed_message_unless_one_is_still_held(void **state)
+TEST(test_purge_reads_no_delayed_message_unless_one_is_still_held)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, HELD(HOUR_MS));
     send_purge(r, true);
@@ -121,16 +116,4 @@ static void test_purge_reads_no_delayed_message_unless_one_is_still_held(void **
     assert_int_equal(rig_purge(r), 10001);
     assert_int_equal(r->log_reads, 0);
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_purge_spares_only_what_an_exchange_still_delays),
-        cmocka_unit_test(test_purge_with_delayed_spares_nothing),
-        cmocka_unit_test(test_purge_of_long_mixed_backlog_continues_after_an_election),
-        cmocka_unit_test(test_purge_of_many_other_delayed_messages_fails_only_beside_a_spared_one),
-        cmocka_unit_test(test_purge_reads_no_delayed_message_unless_one_is_still_held),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

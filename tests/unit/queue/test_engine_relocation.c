@@ -39,9 +39,8 @@ static void assert_counts(struct rig *r, uint64_t ready, uint64_t delayed, uint6
     assert_int_equal(s->lost + s->purged + s->dropped + s->expired, 0);
 }
 
-static void test_delayed_message_is_relocated_once_and_stays_due_at_its_time(void **state)
+TEST(test_delayed_message_is_relocated_once_and_stays_due_at_its_time)
 {
-    (void)state;
     struct rig *r = start("priorities=3");
     int64_t due_ms = rig_now_ms(r) + HOUR_MS;
     rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS, .priority = "2"));
@@ -56,9 +55,8 @@ static void test_delayed_message_is_relocated_once_and_stays_due_at_its_time(voi
     rig_stop(r);
 }
 
-static void test_back_off_relocated_twice_keeps_counts_timestamp_and_headers(void **state)
+TEST(test_back_off_relocated_twice_keeps_counts_timestamp_and_headers)
 {
-    (void)state;
     struct rig *r = start("");
     int64_t published_ms = rig_now_ms(r);
     add_backed_off(r, MESSAGE(.id = "7"));
@@ -80,9 +78,8 @@ static void test_back_off_relocated_twice_keeps_counts_timestamp_and_headers(voi
     rig_stop(r);
 }
 
-static void test_relocated_message_expires_by_its_original_timestamp(void **state)
+TEST(test_relocated_message_expires_by_its_original_timestamp)
 {
-    (void)state;
     struct rig *r = start("dead-letter=drop");
     add_backed_off(r, MESSAGE(.ttl = "3599000"));
     add_settled(r);
@@ -92,9 +89,8 @@ static void test_relocated_message_expires_by_its_original_timestamp(void **stat
     rig_stop(r);
 }
 
-static void test_election_at_any_entry_of_a_relocation_leaves_each_message_live_once(void **state)
+TEST(test_election_at_any_entry_of_a_relocation_leaves_each_message_live_once)
 {
-    (void)state;
     for (size_t committed = 0; committed <= 3; committed++) {
         struct rig *r = start("");
         add_backed_off(r, MESSAGE(.id = "1"));
@@ -115,9 +111,8 @@ static void test_election_at_any_entry_of_a_relocation_leaves_each_message_live_
     }
 }
 
-static void test_rejected_relocation_changes_nothing_and_is_repeated(void **state)
+TEST(test_rejected_relocation_changes_nothing_and_is_repeated)
 {
-    (void)state;
     struct rig *r = start("");
     add_backed_off(r, MESSAGE(0));
     add_settled(r);
@@ -132,9 +127,8 @@ static void test_rejected_relocation_changes_nothing_and_is_repeated(void **stat
     rig_stop(r);
 }
 
-static void test_relocation_of_many_messages_takes_several_steps(void **state)
+TEST(test_relocation_of_many_messages_takes_several_steps)
 {
-    (void)state;
     struct rig *r = start("");
     rig_publish(r, 3000, MESSAGE(.due_in_ms = HOUR_MS));
     for (int i = 0; i < 10; i++)
@@ -148,9 +142,8 @@ static void test_relocation_of_many_messages_takes_several_steps(void **state)
     rig_stop(r);
 }
 
-static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated(void **state)
+TEST(test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated)
 {
-    (void)state;
     struct rig *r = start("");
     rig_publish(r, SETTLED / 3 + 1, MESSAGE(.due_in_ms = HOUR_MS, .body_size = BODY));
     add_settled(r);
@@ -183,9 +176,8 @@ static struct rig *start_idle(const char *settings)
     return r;
 }
 
-static void test_waiting_low_priority_frees_the_log_and_keeps_its_order(void **state)
+TEST(test_waiting_low_priority_frees_the_log_and_keeps_its_order)
 {
-    (void)state;
     static const char *const settings[] = {"priorities=2", "priorities=32;max-length=5000;max-bytes=9000000",
                                            "priorities=2;count-backlog=true",
                                            "amqp-type=quorum;priorities=32"};
@@ -210,9 +202,8 @@ static void test_waiting_low_priority_frees_the_log_and_keeps_its_order(void **s
     }
 }
 
-static void test_relocated_backlog_keeps_its_keys_and_its_ttl(void **state)
+TEST(test_relocated_backlog_keeps_its_keys_and_its_ttl)
 {
-    (void)state;
     struct rig *r = start_idle("order=key;dead-letter=drop");
     rig_publish(r, 1, MESSAGE(.ttl = "60000"));
     rig_publish(r, 2, MESSAGE(.key = "k"));
@@ -230,9 +221,8 @@ static void test_relocated_backlog_keeps_its_keys_and_its_ttl(void **state)
     rig_stop(r);
 }
 
-static void test_relocated_backlog_keeps_its_place_among_requeued_and_due_messages(void **state)
+TEST(test_relocated_backlog_keeps_its_place_among_requeued_and_due_messages)
 {
-    (void)state;
     struct rig *r = start_idle("amqp-type=quorum;priorities=32;max-attempts=none");
     rig_publish(r, 1, MESSAGE(.priority = "0", .due_in_ms = 1000));
     rig_publish(r, 3, MESSAGE(.priority = "0"));
@@ -251,9 +241,8 @@ static void test_relocated_backlog_keeps_its_place_among_requeued_and_due_messag
     rig_stop(r);
 }
 
-static void test_waiting_head_does_not_keep_the_messages_taken_behind_it(void **state)
+TEST(test_waiting_head_does_not_keep_the_messages_taken_behind_it)
 {
-    (void)state;
     enum { DISCARDED, SELECTED, BLOCKED, WAYS };
     for (int way = 0; way < WAYS; way++) {
         struct rig *r = start_idle(way == BLOCKED ? "order=key" : "");
@@ -276,9 +265,8 @@ static void test_waiting_head_does_not_keep_the_messages_taken_behind_it(void **
     }
 }
 
-static void test_relocation_opens_a_limited_part_of_the_backlog(void **state)
+TEST(test_relocation_opens_a_limited_part_of_the_backlog)
 {
-    (void)state;
     struct rig *r = start_idle("priorities=2");
     for (int i = 0; i < 17; i++)
         rig_publish(r, 1000, MESSAGE(.priority = "0"));
@@ -290,9 +278,8 @@ static void test_relocation_opens_a_limited_part_of_the_backlog(void **state)
     rig_stop(r);
 }
 
-static void test_shared_log_is_not_relocated(void **state)
+TEST(test_shared_log_is_not_relocated)
 {
-    (void)state;
     struct rig *r = start("topic=t");
     rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS));
     add_settled(r);
@@ -301,9 +288,8 @@ static void test_shared_log_is_not_relocated(void **state)
     rig_stop(r);
 }
 
-static void test_leased_messages_free_the_log_and_keep_their_leases(void **state)
+TEST(test_leased_messages_free_the_log_and_keep_their_leases)
 {
-    (void)state;
     struct rig *r = start("backoff-on=none");
     rig_publish(r, 1, MESSAGE(.id = "7"));
     rig_publish(r, 1, MESSAGE(.id = "8"));
@@ -324,9 +310,8 @@ static void test_leased_messages_free_the_log_and_keep_their_leases(void **state
     rig_stop(r);
 }
 
-static void test_relocated_message_stays_ahead_of_a_follower_of_its_key(void **state)
+TEST(test_relocated_message_stays_ahead_of_a_follower_of_its_key)
 {
-    (void)state;
     struct rig *r = start("order=key");
     add_backed_off(r, MESSAGE(.key = "a"));
     add_settled(r);
@@ -336,9 +321,8 @@ static void test_relocated_message_stays_ahead_of_a_follower_of_its_key(void **s
     rig_stop(r);
 }
 
-static void test_relocated_message_still_blocks_its_key(void **state)
+TEST(test_relocated_message_still_blocks_its_key)
 {
-    (void)state;
     struct rig *r = start("order=key");
     add_backed_off(r, MESSAGE(.key = "a"));
     add_settled(r);
@@ -350,9 +334,8 @@ static void test_relocated_message_still_blocks_its_key(void **state)
     rig_stop(r);
 }
 
-static void test_relocation_neither_shortens_nor_renews_the_window_of_duplicates(void **state)
+TEST(test_relocation_neither_shortens_nor_renews_the_window_of_duplicates)
 {
-    (void)state;
     struct rig *r = start("dedup-window=60s");
     rig_run(r, 5);
     rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS));
@@ -367,9 +350,8 @@ static void test_relocation_neither_shortens_nor_renews_the_window_of_duplicates
     rig_stop(r);
 }
 
-static void test_relocated_message_does_not_count_towards_the_length(void **state)
+TEST(test_relocated_message_does_not_count_towards_the_length)
 {
-    (void)state;
     struct rig *r = start("max-length=1;overflow=reject-publish");
     rig_run(r, 5);
     add_backed_off(r, MESSAGE(0));
@@ -385,9 +367,8 @@ static void test_relocated_message_does_not_count_towards_the_length(void **stat
     rig_stop(r);
 }
 
-static void test_slow_browser_delays_no_relocation_and_sees_each_message_once(void **state)
+TEST(test_slow_browser_delays_no_relocation_and_sees_each_message_once)
 {
-    (void)state;
     enum { DELAYED = 4 };
     struct rig *r = start("");
     rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
@@ -430,16 +411,14 @@ static void assert_scans_delay_new_offsets(Flotilla__QueueScan scan, int limit_m
     rig_stop(r);
 }
 
-static void test_scans_delay_new_offsets_for_a_limited_time(void **state)
+TEST(test_scans_delay_new_offsets_for_a_limited_time)
 {
-    (void)state;
     assert_scans_delay_new_offsets(SCAN(LIST, .max_messages = 1), 30000);
     assert_scans_delay_new_offsets(SCAN(DISCARD, .max_messages = 1), 600000);
 }
 
-static void test_scan_fails_instead_of_missing_renumbered_messages(void **state)
+TEST(test_scan_fails_instead_of_missing_renumbered_messages)
 {
-    (void)state;
     enum { DELAYED = 4096 + 200 };
     struct rig *r = start("");
     rig_publish(r, DELAYED, MESSAGE(.due_in_ms = HOUR_MS));
@@ -466,9 +445,8 @@ static void test_scan_fails_instead_of_missing_renumbered_messages(void **state)
     rig_stop(r);
 }
 
-static void test_relocated_and_other_delayed_messages_stay_in_due_order(void **state)
+TEST(test_relocated_and_other_delayed_messages_stay_in_due_order)
 {
-    (void)state;
     struct rig *r = start("");
     rig_publish(r, 1, MESSAGE(.due_in_ms = 300000));
     rig_publish(r, 1, MESSAGE(.due_in_ms = 100000));
@@ -498,9 +476,8 @@ static bool append_in_transaction(struct rig *r, int64_t producer)
     return rig_await(r)->error != ERR_QUEUE_LOADING;
 }
 
-static void test_overlapping_transactions_delay_a_relocation_for_a_limited_time(void **state)
+TEST(test_overlapping_transactions_delay_a_relocation_for_a_limited_time)
 {
-    (void)state;
     struct rig *r = start("");
     add_backed_off(r, MESSAGE(0));
     add_settled(r);
@@ -519,34 +496,4 @@ static void test_overlapping_transactions_delay_a_relocation_for_a_limited_time(
     assert_true(r->start_offset > SETTLED);
     assert_int_equal(held_back, 1);
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delayed_message_is_relocated_once_and_stays_due_at_its_time),
-        cmocka_unit_test(test_back_off_relocated_twice_keeps_counts_timestamp_and_headers),
-        cmocka_unit_test(test_relocated_message_expires_by_its_original_timestamp),
-        cmocka_unit_test(test_election_at_any_entry_of_a_relocation_leaves_each_message_live_once),
-        cmocka_unit_test(test_rejected_relocation_changes_nothing_and_is_repeated),
-        cmocka_unit_test(test_relocation_of_many_messages_takes_several_steps),
-        cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated),
-        cmocka_unit_test(test_slow_browser_delays_no_relocation_and_sees_each_message_once),
-        cmocka_unit_test(test_scans_delay_new_offsets_for_a_limited_time),
-        cmocka_unit_test(test_scan_fails_instead_of_missing_renumbered_messages),
-        cmocka_unit_test(test_relocated_and_other_delayed_messages_stay_in_due_order),
-        cmocka_unit_test(test_overlapping_transactions_delay_a_relocation_for_a_limited_time),
-        cmocka_unit_test(test_waiting_low_priority_frees_the_log_and_keeps_its_order),
-        cmocka_unit_test(test_relocated_backlog_keeps_its_keys_and_its_ttl),
-        cmocka_unit_test(test_relocated_backlog_keeps_its_place_among_requeued_and_due_messages),
-        cmocka_unit_test(test_waiting_head_does_not_keep_the_messages_taken_behind_it),
-        cmocka_unit_test(test_relocation_opens_a_limited_part_of_the_backlog),
-        cmocka_unit_test(test_shared_log_is_not_relocated),
-        cmocka_unit_test(test_leased_messages_free_the_log_and_keep_their_leases),
-        cmocka_unit_test(test_relocated_message_stays_ahead_of_a_follower_of_its_key),
-        cmocka_unit_test(test_relocated_message_still_blocks_its_key),
-        cmocka_unit_test(test_relocation_neither_shortens_nor_renews_the_window_of_duplicates),
-        cmocka_unit_test(test_relocated_message_does_not_count_towards_the_length),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

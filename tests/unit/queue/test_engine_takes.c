@@ -276,9 +276,8 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage)
     return m.violation;
 }
 
-static void test_takes_with_random_faults_match_the_model(void **state)
+TEST(test_takes_with_random_faults_match_the_model)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         const char *violation = run_model(seed, SABOTAGES);
         if (violation != NULL)
@@ -299,9 +298,8 @@ static uint32_t count_taken(struct rig *r, Flotilla__QueueTake take)
     return count;
 }
 
-static void test_key_run_blocks_its_key_until_the_last_lease_ends(void **state)
+TEST(test_key_run_blocks_its_key_until_the_last_lease_ends)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     const Flotilla__QueueTake take = TAKE(.messages = 3, .lease_ms = TICK_MS, .takes_key_runs = true);
     rig_publish(r, 5, MESSAGE(.key = "a"));
@@ -316,9 +314,8 @@ static void test_key_run_blocks_its_key_until_the_last_lease_ends(void **state)
     rig_stop(r);
 }
 
-static void test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts(void **state)
+TEST(test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts)
 {
-    (void)state;
     enum { COUNT = 200, WRONG_DELIVERY = 50, RELEASED = 100, REPEATED = 150 };
     struct rig *r = rig_start("");
     rig_publish(r, COUNT, MESSAGE(.key = "a"));
@@ -350,9 +347,8 @@ static void test_adjacent_acknowledgements_share_an_operation_and_keep_their_ver
     rig_stop(r);
 }
 
-static void test_empty_take_after_the_first_writes_nothing(void **state)
+TEST(test_empty_take_after_the_first_writes_nothing)
 {
-    (void)state;
     struct rig *r = rig_start("");
     Flotilla__QueueTake take = TAKE(.messages = 1, .wait = FLOTILLA__QUEUE_TAKE__WAIT__IF_EMPTY);
     rig_send(r, 2, &FRAME(TAKE, take, &take), NULL);
@@ -369,9 +365,8 @@ static void test_empty_take_after_the_first_writes_nothing(void **state)
 }
 
 /* A receipt can outlive a seek. Its settlement must not succeed while the message is in the backlog. */
-static void test_done_for_message_in_backlog_is_lost(void **state)
+TEST(test_done_for_message_in_backlog_is_lost)
 {
-    (void)state;
     struct rig *r = rig_start("");
     const Flotilla__QueueTake take = TAKE(.messages = 1, .lease_ms = TICK_MS);
     const Flotilla__DetachedSettlement done = DETACHED(.delivery = 1, .outcome = OUTCOME_DONE);
@@ -384,9 +379,8 @@ static void test_done_for_message_in_backlog_is_lost(void **state)
 }
 
 /* A deposed leader sees a message in its backlog that its successor has leased. */
-static void test_settlement_without_an_effect_waits_for_a_commit(void **state)
+TEST(test_settlement_without_an_effect_waits_for_a_commit)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 1, MESSAGE(.key = "a"));
     rig_run(r, 10);
@@ -401,9 +395,8 @@ static void test_settlement_without_an_effect_waits_for_a_commit(void **state)
 }
 
 /* The messages are further apart than one step reads, and each new leader must count again. */
-static void test_take_with_counted_backlog_reports_zero_only_after_the_last_message(void **state)
+TEST(test_take_with_counted_backlog_reports_zero_only_after_the_last_message)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;filter=color = 'red';count-backlog=true");
     for (unsigned i = 0; i < 3; i++) {
         rig_publish(r, 1, MESSAGE(.color = "red"));
@@ -425,9 +418,8 @@ static void note_remaining(struct rig *r, const Flotilla__QueueFrame *frame)
     sprintf(r->text + strlen(r->text), "%" PRIu64 " ", frame->result->count);
 }
 
-static void test_take_counts_the_messages_of_later_takes_as_remaining(void **state)
+TEST(test_take_counts_the_messages_of_later_takes_as_remaining)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_publish(r, 3, MESSAGE(.key = "a"));
     rig_await(r);
@@ -438,19 +430,4 @@ static void test_take_counts_the_messages_of_later_takes_as_remaining(void **sta
     rig_run(r, 10);
     assert_string_equal(r->text, "2 0 ");
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_takes_with_random_faults_match_the_model),
-        cmocka_unit_test(test_key_run_blocks_its_key_until_the_last_lease_ends),
-        cmocka_unit_test(test_adjacent_acknowledgements_share_an_operation_and_keep_their_verdicts),
-        cmocka_unit_test(test_empty_take_after_the_first_writes_nothing),
-        cmocka_unit_test(test_done_for_message_in_backlog_is_lost),
-        cmocka_unit_test(test_settlement_without_an_effect_waits_for_a_commit),
-        cmocka_unit_test(test_take_with_counted_backlog_reports_zero_only_after_the_last_message),
-        cmocka_unit_test(test_take_counts_the_messages_of_later_takes_as_remaining),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -65,9 +65,8 @@ static struct rig *remove_two(enum queue_rule rule)
     return r;
 }
 
-static void test_each_rule_is_counted_and_reported_once_across_an_election(void **state)
+TEST(test_each_rule_is_counted_and_reported_once_across_an_election)
 {
-    (void)state;
     for (enum queue_rule rule = 0; rule < QUEUE_RULES; rule++) {
         struct rig *r = remove_two(rule);
         if (r == NULL)
@@ -81,9 +80,8 @@ static void test_each_rule_is_counted_and_reported_once_across_an_election(void 
     }
 }
 
-static void test_postponed_report_follows_the_interval_an_election_or_the_deletion(void **state)
+TEST(test_postponed_report_follows_the_interval_an_election_or_the_deletion)
 {
-    (void)state;
     struct rig *r = remove_two(QUEUE_RULE_TTL);
     rig_purge(r);
     for (unsigned round = 0; round < 3; round++) {
@@ -100,9 +98,8 @@ static void test_postponed_report_follows_the_interval_an_election_or_the_deleti
     rig_stop(r);
 }
 
-static void test_markers_and_aborted_records_are_no_messages(void **state)
+TEST(test_markers_and_aborted_records_are_no_messages)
 {
-    (void)state;
     static const char *const settings[] = {"", "priorities=3", "topic=t;count-backlog=true"};
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
         struct rig *r = rig_start(settings[i]);
@@ -122,9 +119,8 @@ static void test_markers_and_aborted_records_are_no_messages(void **state)
     }
 }
 
-static void test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_retention(void **state)
+TEST(test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_retention)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;filter=color = 'red'");
     rig_publish(r, 2, MESSAGE(.color = "red"));
     rig_publish(r, 5000, MESSAGE(.color = "blue"));
@@ -138,9 +134,8 @@ static void test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_rete
     rig_stop(r);
 }
 
-static void test_seek_back_counts_only_the_settled_messages_again(void **state)
+TEST(test_seek_back_counts_only_the_settled_messages_again)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 5, MESSAGE(0));
     rig_consume(r, 1, 3);
@@ -152,9 +147,8 @@ static void test_seek_back_counts_only_the_settled_messages_again(void **state)
     rig_stop(r);
 }
 
-static void test_retention_does_not_count_a_message_that_was_settled_out_of_order(void **state)
+TEST(test_retention_does_not_count_a_message_that_was_settled_out_of_order)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t");
     rig_publish(r, 5, MESSAGE(0));
     rig_scan(r, SCAN(DISCARD, .from_offset = 2, .end_offset = 3));
@@ -164,9 +158,8 @@ static void test_retention_does_not_count_a_message_that_was_settled_out_of_orde
     rig_stop(r);
 }
 
-static void test_compaction_counts_neither_earlier_holes_nor_settled_messages(void **state)
+TEST(test_compaction_counts_neither_earlier_holes_nor_settled_messages)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     rig_publish(r, 8, MESSAGE(0));
     rig_run(r, 5);
@@ -184,9 +177,8 @@ static void test_compaction_counts_neither_earlier_holes_nor_settled_messages(vo
     rig_stop(r);
 }
 
-static void test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estimate(void **state)
+TEST(test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estimate)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;hold=false;count-backlog=true");
     rig_publish(r, 5, MESSAGE(0));
     rig_run(r, 5);
@@ -201,19 +193,4 @@ static void test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estima
     assert_received(r, 1, "0-1 4");
     assert_exact(r, 5, QUEUE_RULE_COMPACTION, 2);
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_rule_is_counted_and_reported_once_across_an_election),
-        cmocka_unit_test(test_postponed_report_follows_the_interval_an_election_or_the_deletion),
-        cmocka_unit_test(test_markers_and_aborted_records_are_no_messages),
-        cmocka_unit_test(test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_retention),
-        cmocka_unit_test(test_seek_back_counts_only_the_settled_messages_again),
-        cmocka_unit_test(test_retention_does_not_count_a_message_that_was_settled_out_of_order),
-        cmocka_unit_test(test_compaction_counts_neither_earlier_holes_nor_settled_messages),
-        cmocka_unit_test(test_counted_backlog_with_unpassed_compaction_is_marked_as_an_estimate),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

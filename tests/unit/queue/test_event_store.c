@@ -2,11 +2,9 @@
 #include "node/queue/history/event_store.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LIMIT_BYTES = 1024 * 1024, RETENTION_MS = 800000, PATH_SIZE = 128 };
 
@@ -55,9 +53,8 @@ static void close_store(void)
     assert_true(is_closed(NULL) || sim_run_until(f.sim, 10000 * NS_PER_MS, is_closed, NULL));
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     f.sim = sim_create(1);
     f.env = sim_host_env(sim_host_create(f.sim, "n1"));
     metrics_init(&f.metrics);
@@ -66,14 +63,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     close_store();
     metrics_close(&f.metrics);
     sim_destroy(f.sim);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Each owner has the log with its number. */
 static void add(uint64_t owner, int64_t offset)
@@ -132,10 +130,9 @@ static size_t count_files(void)
     return f.files;
 }
 
-static void test_flood_displaces_only_its_own_oldest_events(void **state)
+TEST(test_flood_displaces_only_its_own_oldest_events)
 {
     enum { FLOOD = 4 * LIMIT_BYTES / MESSAGE_EVENT_ERROR_MAX };
-    (void)state;
     add(1, 0);
     for (int64_t offset = 0; offset < FLOOD; offset++) {
         add(2, offset);
@@ -146,9 +143,8 @@ static void test_flood_displaces_only_its_own_oldest_events(void **state)
     assert_int_equal(count(2, FLOOD - 1), 1);
 }
 
-static void test_expired_events_leave_the_disk_without_further_traffic(void **state)
+TEST(test_expired_events_leave_the_disk_without_further_traffic)
 {
-    (void)state;
     add(1, 0);
     run(RETENTION_MS / 2);
     add(1, 1);
@@ -160,11 +156,10 @@ static void test_expired_events_leave_the_disk_without_further_traffic(void **st
     assert_int_equal(count_files(), 0);
 }
 
-static void test_corrupt_block_costs_only_the_rest_of_its_file(void **state)
+TEST(test_corrupt_block_costs_only_the_rest_of_its_file)
 {
     struct env_file *file;
     uint64_t size;
-    (void)state;
     add(1, 0);
     run(2000);
     add(1, 1);
@@ -182,27 +177,13 @@ static void test_corrupt_block_costs_only_the_rest_of_its_file(void **state)
     assert_int_equal(count(1, 2), 1);
 }
 
-static void test_close_waits_for_a_running_job_and_writes_the_rest(void **state)
+TEST(test_close_waits_for_a_running_job_and_writes_the_rest)
 {
     enum { EVENTS = 600 }; /* They fill a buffer, which starts a job. */
-    (void)state;
     for (int64_t offset = 0; offset < EVENTS; offset++)
         add(1, offset);
     close_store();
     open_store();
     assert_int_equal(count(1, 0), 1);
     assert_int_equal(count(1, EVENTS - 1), 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_flood_displaces_only_its_own_oldest_events),
-        TEST(test_expired_events_leave_the_disk_without_further_traffic),
-        TEST(test_corrupt_block_costs_only_the_rest_of_its_file),
-        TEST(test_close_waits_for_a_running_job_and_writes_the_rest),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

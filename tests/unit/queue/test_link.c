@@ -64,7 +64,9 @@ static void send_next(struct end *e, size_t size)
     send_to_boot(e, 0, size);
 }
 
-static void test_link_local_frame_arrives_after_the_call(void **state)
+TEST_FIXTURE(nodes_set_up, nodes_tear_down);
+
+TEST(test_link_local_frame_arrives_after_the_call)
 {
     struct nodes *s = *state;
     struct end a;
@@ -77,7 +79,7 @@ static void test_link_local_frame_arrives_after_the_call(void **state)
     end_close(&a);
 }
 
-static void test_link_burst_stays_out_of_the_rpc_queue(void **state)
+TEST(test_link_burst_stays_out_of_the_rpc_queue)
 {
     enum { FRAMES = 400, SIZE = 256 << 10 };
     struct nodes *s = *state;
@@ -95,7 +97,7 @@ static void test_link_burst_stays_out_of_the_rpc_queue(void **state)
     end_close(&b);
 }
 
-static void test_link_lost_last_frame_resets_both_nodes(void **state)
+TEST(test_link_lost_last_frame_resets_both_nodes)
 {
     struct nodes *s = *state;
     struct end a, b;
@@ -114,7 +116,7 @@ static void test_link_lost_last_frame_resets_both_nodes(void **state)
     end_close(&b);
 }
 
-static void test_link_frame_dropped_by_the_sender_resets_both_nodes(void **state)
+TEST(test_link_frame_dropped_by_the_sender_resets_both_nodes)
 {
     struct nodes *s = *state;
     struct end a, b;
@@ -130,7 +132,7 @@ static void test_link_frame_dropped_by_the_sender_resets_both_nodes(void **state
     end_close(&b);
 }
 
-static void test_link_frame_for_an_ended_process_is_dropped(void **state)
+TEST(test_link_frame_for_an_ended_process_is_dropped)
 {
     struct nodes *s = *state;
     struct end a, b;
@@ -151,7 +153,7 @@ static void test_link_frame_for_an_ended_process_is_dropped(void **state)
 }
 
 /* If the sender ended now, no reset would tell the receiver to release what the frame has claimed. */
-static void test_link_frame_from_an_unreachable_peer_is_dropped(void **state)
+TEST(test_link_frame_from_an_unreachable_peer_is_dropped)
 {
     struct nodes *s = *state;
     struct end a, b;
@@ -176,7 +178,7 @@ static void test_link_frame_from_an_unreachable_peer_is_dropped(void **state)
 }
 
 /* on_frame fails the test if a frame is missing or repeated between two resets. */
-static void test_link_random_faults_never_hide_a_gap(void **state)
+TEST(test_link_random_faults_never_hide_a_gap)
 {
     struct nodes *s = *state;
     struct end ends[2];
@@ -210,20 +212,4 @@ static void test_link_random_faults_never_hide_a_gap(void **state)
     }
     end_close(&ends[0]);
     end_close(&ends[1]);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_link_local_frame_arrives_after_the_call),
-        TEST(test_link_burst_stays_out_of_the_rpc_queue),
-        TEST(test_link_lost_last_frame_resets_both_nodes),
-        TEST(test_link_frame_dropped_by_the_sender_resets_both_nodes),
-        TEST(test_link_frame_for_an_ended_process_is_dropped),
-        TEST(test_link_frame_from_an_unreachable_peer_is_dropped),
-        TEST(test_link_random_faults_never_hide_a_gap),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

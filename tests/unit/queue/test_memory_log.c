@@ -1,7 +1,8 @@
 /* Tests the queue log of transient queues. */
 #include "node/queue/log/memory_log.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 enum { NOW_MS = 5000, PENDING = 1, BUDGET_BYTES = 40000 };
 
@@ -209,9 +210,8 @@ static void submit_read(struct fixture *f, struct request *r, int64_t offset)
     f->log->ops->read(f->log, &r->read, offset, 1, false);
 }
 
-static void test_commit_of_one_iteration_applies_entries_in_order(void **state)
+TEST(test_commit_of_one_iteration_applies_entries_in_order)
 {
-    (void)state;
     struct fixture f;
     struct request first, second;
     start(&f);
@@ -228,9 +228,8 @@ static void test_commit_of_one_iteration_applies_entries_in_order(void **state)
     stop(&f);
 }
 
-static void test_append_resent_batch_is_stored_once(void **state)
+TEST(test_append_resent_batch_is_stored_once)
 {
-    (void)state;
     struct fixture f;
     struct request original, r;
     start(&f);
@@ -246,9 +245,8 @@ static void test_append_resent_batch_is_stored_once(void **state)
     stop(&f);
 }
 
-static void test_append_rejected_batch_keeps_its_sequence(void **state)
+TEST(test_append_rejected_batch_keeps_its_sequence)
 {
-    (void)state;
     struct fixture f;
     struct request r;
     start(&f);
@@ -273,9 +271,8 @@ static int64_t read_at(struct fixture *f, int64_t offset)
     return r.status != 0 ? r.status : r.first_offset;
 }
 
-static void test_backlog_beyond_the_budget_is_read_from_files(void **state)
+TEST(test_backlog_beyond_the_budget_is_read_from_files)
 {
-    (void)state;
     struct fixture f;
     struct request r, canceled;
     start(&f);
@@ -297,9 +294,8 @@ static void test_backlog_beyond_the_budget_is_read_from_files(void **state)
     assert_true(canceled.status == PENDING && r.status == ERR_UNKNOWN_QUEUE);
 }
 
-static void test_full_disk_blocks_only_the_log_with_a_backlog(void **state)
+TEST(test_full_disk_blocks_only_the_log_with_a_backlog)
 {
-    (void)state;
     struct fixture f;
     struct request r;
     start(&f);
@@ -327,9 +323,8 @@ static void test_full_disk_blocks_only_the_log_with_a_backlog(void **state)
     stop(&f);
 }
 
-static void test_append_behind_one_held_batch_never_fills_the_log(void **state)
+TEST(test_append_behind_one_held_batch_never_fills_the_log)
 {
-    (void)state;
     struct fixture f;
     struct request r;
     start(&f);
@@ -349,9 +344,8 @@ static void test_append_behind_one_held_batch_never_fills_the_log(void **state)
     stop(&f);
 }
 
-static void test_stop_with_pending_append_fails_it(void **state)
+TEST(test_stop_with_pending_append_fails_it)
 {
-    (void)state;
     struct fixture f;
     struct request r;
     start(&f);
@@ -363,9 +357,8 @@ static void test_stop_with_pending_append_fails_it(void **state)
     stop(&f);
 }
 
-static void test_destroy_from_callback_completes_other_appends(void **state)
+TEST(test_destroy_from_callback_completes_other_appends)
 {
-    (void)state;
     struct fixture f;
     struct request first, second;
     start(&f);
@@ -374,19 +367,4 @@ static void test_destroy_from_callback_completes_other_appends(void **state)
     assert_int_equal(append(&f, &second, 1), 0);
     assert_null(f.log);
     stop(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_commit_of_one_iteration_applies_entries_in_order),
-        cmocka_unit_test(test_append_resent_batch_is_stored_once),
-        cmocka_unit_test(test_append_rejected_batch_keeps_its_sequence),
-        cmocka_unit_test(test_backlog_beyond_the_budget_is_read_from_files),
-        cmocka_unit_test(test_full_disk_blocks_only_the_log_with_a_backlog),
-        cmocka_unit_test(test_append_behind_one_held_batch_never_fills_the_log),
-        cmocka_unit_test(test_stop_with_pending_append_fails_it),
-        cmocka_unit_test(test_destroy_from_callback_completes_other_appends),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,21 +8,21 @@ enum { WINDOW_MS = 60000, NO_TRANSACTION = -1 };
 
 static struct rig *r;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     r = rig_start("dedup-window=60s");
     r->trims = true;
     rig_run(r, 5);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_stop(r);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Sends one record for each character, which is its id. A space stands for no id. */
 static void send_ids(int64_t producer, const char *ids)
@@ -74,9 +74,8 @@ static struct engine_snapshot snapshot_of(unsigned replica, struct bytes *out)
     return s;
 }
 
-static void test_id_lasts_for_its_window_without_its_record(void **state)
+TEST(test_id_lasts_for_its_window_without_its_record)
 {
-    (void)state;
     assert_publish("ab a ", "...d.");
     assert_publish("ab", "stored");
     assert_int_equal(rig_purge(r), 2);
@@ -90,9 +89,8 @@ static void test_id_lasts_for_its_window_without_its_record(void **state)
     assert_publish("ab", ".d");
 }
 
-static void test_id_counts_only_if_its_batch_commits(void **state)
+TEST(test_id_counts_only_if_its_batch_commits)
 {
-    (void)state;
     r->holds_commits = true;
     send_ids(NO_TRANSACTION, "a");
     send_ids(NO_TRANSACTION, "b");
@@ -107,9 +105,8 @@ static void test_id_counts_only_if_its_batch_commits(void **state)
     assert_publish("ab", "d.");
 }
 
-static void test_open_transaction_holds_up_only_repetitions_of_its_ids(void **state)
+TEST(test_open_transaction_holds_up_only_repetitions_of_its_ids)
 {
-    (void)state;
     assert_string_equal(publish_in(0, "a"), "stored");
     assert_string_equal(publish_in(1, "b"), "stored");
     elect_from_snapshot(1);
@@ -125,9 +122,8 @@ static void test_open_transaction_holds_up_only_repetitions_of_its_ids(void **st
     assert_publish("ab", ".d");
 }
 
-static void test_idle_log_frees_expired_ids_once_its_metadata_is_current(void **state)
+TEST(test_idle_log_frees_expired_ids_once_its_metadata_is_current)
 {
-    (void)state;
     struct bytes bytes = {0};
     assert_publish("ab", "stored");
     r->metadata_is_stale = true;
@@ -146,9 +142,8 @@ static void test_idle_log_frees_expired_ids_once_its_metadata_is_current(void **
     bytes_close(&bytes);
 }
 
-static void test_id_from_the_future_lasts_for_one_more_window(void **state)
+TEST(test_id_from_the_future_lasts_for_one_more_window)
 {
-    (void)state;
     struct bytes bytes = {0};
     r->clock_shift_ms = 1000 * WINDOW_MS;
     assert_publish("a", "stored");
@@ -161,9 +156,8 @@ static void test_id_from_the_future_lasts_for_one_more_window(void **state)
     bytes_close(&bytes);
 }
 
-static void test_truncated_snapshot_is_corrupt(void **state)
+TEST(test_truncated_snapshot_is_corrupt)
 {
-    (void)state;
     struct bytes bytes = {0};
     struct recent_ids ids = {0};
     assert_publish("a b", "stored");
@@ -175,28 +169,11 @@ static void test_truncated_snapshot_is_corrupt(void **state)
     bytes_close(&bytes);
 }
 
-static void test_full_table_rejects_only_new_ids_until_some_expire(void **state)
+TEST(test_full_table_rejects_only_new_ids_until_some_expire)
 {
-    (void)state;
     limit_override(r->leader->log.env, LIMIT_IDS_IN_MEMORY, 3);
     assert_publish("ab", "stored");
     assert_publish("cd a", ".l.d");
     rig_run(r, WINDOW_MS);
     assert_publish("cd a", "stored");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_id_lasts_for_its_window_without_its_record),
-        TEST(test_id_counts_only_if_its_batch_commits),
-        TEST(test_open_transaction_holds_up_only_repetitions_of_its_ids),
-        TEST(test_idle_log_frees_expired_ids_once_its_metadata_is_current),
-        TEST(test_id_from_the_future_lasts_for_one_more_window),
-        TEST(test_truncated_snapshot_is_corrupt),
-        TEST(test_full_table_rejects_only_new_ids_until_some_expire),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -72,9 +72,8 @@ static struct array_batch append(struct fixture *f, int records, size_t body_siz
     return batch;
 }
 
-static void test_get_two_sequential_cursors_rarely_wait(void **state)
+TEST(test_get_two_sequential_cursors_rarely_wait)
 {
-    (void)state;
     struct fixture f;
     start(&f, 8 * MIB);
     for (int i = 0; i < 2000; i++)
@@ -91,9 +90,8 @@ static void test_get_two_sequential_cursors_rarely_wait(void **state)
     stop(&f);
 }
 
-static void test_get_random_offsets_with_tiny_budget_makes_progress(void **state)
+TEST(test_get_random_offsets_with_tiny_budget_makes_progress)
 {
-    (void)state;
     struct fixture f;
     start(&f, 1);
     for (int i = 0; i < 100; i++)
@@ -114,9 +112,8 @@ static void get_from_several_batches(void *data)
     assert_true(f->log.reads < 1000);
 }
 
-static void test_get_same_records_beyond_budget_makes_progress(void **state)
+TEST(test_get_same_records_beyond_budget_makes_progress)
 {
-    (void)state;
     struct fixture f;
     start(&f, 1);
     record_cache_destroy(f.cache);
@@ -144,9 +141,8 @@ static void prefetch_from_several_batches(void *data)
             record_cache_prefetch(f->cache, 0, offset);
 }
 
-static void test_prefetch_beyond_budget_does_not_repeat_forever(void **state)
+TEST(test_prefetch_beyond_budget_does_not_repeat_forever)
 {
-    (void)state;
     struct fixture f;
     struct cached_record cached;
     start(&f, MIB / 4);
@@ -161,9 +157,8 @@ static void test_prefetch_beyond_budget_does_not_repeat_forever(void **state)
     stop(&f);
 }
 
-static void test_get_batch_of_many_tiny_records_limits_parsed_memory(void **state)
+TEST(test_get_batch_of_many_tiny_records_limits_parsed_memory)
 {
-    (void)state;
     struct fixture f;
     start(&f, 64 * MIB);
     struct array_batch batch = append(&f, 200000, 0, BATCH_NONE);
@@ -176,9 +171,8 @@ static void test_get_batch_of_many_tiny_records_limits_parsed_memory(void **stat
     stop(&f);
 }
 
-static void test_add_small_part_of_large_buffer_does_not_pin_it(void **state)
+TEST(test_add_small_part_of_large_buffer_does_not_pin_it)
 {
-    (void)state;
     struct fixture f;
     struct cached_record first, second;
     start(&f, MIB);
@@ -199,9 +193,8 @@ static void test_add_small_part_of_large_buffer_does_not_pin_it(void **state)
 }
 
 /* A delayed record lies below the cursors, and its reader may have to wait for a turn after the load. */
-static void test_release_keeps_batch_that_was_loaded_again(void **state)
+TEST(test_release_keeps_batch_that_was_loaded_again)
 {
-    (void)state;
     struct fixture f;
     start(&f, MIB);
     for (int i = 0; i < 10; i++)
@@ -220,9 +213,8 @@ static void test_release_keeps_batch_that_was_loaded_again(void **state)
     stop(&f);
 }
 
-static void test_get_evicted_uncommitted_record_waits_for_commit(void **state)
+TEST(test_get_evicted_uncommitted_record_waits_for_commit)
 {
-    (void)state;
     struct fixture f;
     start(&f, MIB);
     append(&f, 1, 10, BATCH_NONE);
@@ -236,9 +228,8 @@ static void test_get_evicted_uncommitted_record_waits_for_commit(void **state)
     stop(&f);
 }
 
-static void test_get_deleted_or_malformed_record_returns_error(void **state)
+TEST(test_get_deleted_or_malformed_record_returns_error)
 {
-    (void)state;
     struct fixture f;
     start(&f, MIB);
     append(&f, 1, 10, BATCH_NONE);
@@ -251,9 +242,8 @@ static void test_get_deleted_or_malformed_record_returns_error(void **state)
     stop(&f);
 }
 
-static void test_destroy_during_read_and_decompression_reports_nothing(void **state)
+TEST(test_destroy_during_read_and_decompression_reports_nothing)
 {
-    (void)state;
     struct fixture f;
     struct cached_record cached;
     start(&f, MIB);
@@ -267,9 +257,8 @@ static void test_destroy_during_read_and_decompression_reports_nothing(void **st
     assert_int_equal(f.status, ERR_CANCELED);
 }
 
-static void test_get_highly_compressed_batches_take_turns_in_decode_pool(void **state)
+TEST(test_get_highly_compressed_batches_take_turns_in_decode_pool)
 {
-    (void)state;
     struct fixture f;
     start(&f, MIB);
     for (int i = 0; i < 3; i++)
@@ -280,9 +269,8 @@ static void test_get_highly_compressed_batches_take_turns_in_decode_pool(void **
     stop(&f);
 }
 
-static void test_working_set_beyond_its_limit_is_evicted_and_reported(void **state)
+TEST(test_working_set_beyond_its_limit_is_evicted_and_reported)
 {
-    (void)state;
     enum { BATCHES = 10, BODY_BYTES = 10000, LIMIT_BYTES = 4 * BODY_BYTES };
     struct fixture f;
     start(&f, 1);
@@ -296,23 +284,4 @@ static void test_working_set_beyond_its_limit_is_evicted_and_reported(void **sta
     }
     assert_true(*limit_hits(f.log.log.env, LIMIT_QUEUE_WORKING_SET) > 0);
     stop(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_get_two_sequential_cursors_rarely_wait),
-        cmocka_unit_test(test_get_random_offsets_with_tiny_budget_makes_progress),
-        cmocka_unit_test(test_get_same_records_beyond_budget_makes_progress),
-        cmocka_unit_test(test_prefetch_beyond_budget_does_not_repeat_forever),
-        cmocka_unit_test(test_get_batch_of_many_tiny_records_limits_parsed_memory),
-        cmocka_unit_test(test_add_small_part_of_large_buffer_does_not_pin_it),
-        cmocka_unit_test(test_release_keeps_batch_that_was_loaded_again),
-        cmocka_unit_test(test_get_evicted_uncommitted_record_waits_for_commit),
-        cmocka_unit_test(test_get_deleted_or_malformed_record_returns_error),
-        cmocka_unit_test(test_destroy_during_read_and_decompression_reports_nothing),
-        cmocka_unit_test(test_get_highly_compressed_batches_take_turns_in_decode_pool),
-        cmocka_unit_test(test_working_set_beyond_its_limit_is_evicted_and_reported),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -231,9 +231,8 @@ static void take_random_step(struct fixture *f)
     sim_run_for(f->log.sim, (uint64_t)draw(f, 2) * (uint64_t)draw(f, 2000000));
 }
 
-static void test_queries_under_restarts_and_corruption_match_sorted_array(void **state)
+TEST(test_queries_under_restarts_and_corruption_match_sorted_array)
 {
-    (void)state;
     uint64_t seed = unit_seed();
     for (unsigned round = 0; round < 4; round++) {
         struct fixture *f = start(seed + round, round > 0);
@@ -248,9 +247,8 @@ static void test_queries_under_restarts_and_corruption_match_sorted_array(void *
     }
 }
 
-static void test_restart_with_files_reads_only_what_no_file_has(void **state)
+TEST(test_restart_with_files_reads_only_what_no_file_has)
 {
-    (void)state;
     struct fixture *f = start(unit_seed(), true);
     append(f, 230000, BATCH_NONE, true);
     assert_int_equal(side_index_end(f->index), 230000);
@@ -274,9 +272,8 @@ static void test_restart_with_files_reads_only_what_no_file_has(void **state)
     stop(f);
 }
 
-static void test_write_on_full_disk_is_repeated_later(void **state)
+TEST(test_write_on_full_disk_is_repeated_later)
 {
-    (void)state;
     struct fixture *f = start(unit_seed(), true);
     sim_disk_capacity(f->log.host, MIB / 2);
     append(f, 160000, BATCH_NONE, true);
@@ -290,9 +287,8 @@ static void test_write_on_full_disk_is_repeated_later(void **state)
     stop(f);
 }
 
-static void test_write_awaits_the_directory_of_a_new_log_without_a_warning(void **state)
+TEST(test_write_awaits_the_directory_of_a_new_log_without_a_warning)
 {
-    (void)state;
     struct fixture *f = start(unit_seed(), true);
     assert_int_equal(env_dir_remove(f->log.log.env, "/log"), 0);
     append(f, 50000, BATCH_NONE, true);
@@ -305,9 +301,8 @@ static void test_write_awaits_the_directory_of_a_new_log_without_a_warning(void 
     stop(f);
 }
 
-static void test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint(void **state)
+TEST(test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint)
 {
-    (void)state;
     struct fixture *f = start(unit_seed(), true);
     for (int i = 0; i < 2000; i++) {
         array_log_add(&f->log, 64 * 1024, 0, i == 1950 ? 5 : MESSAGE_NO_PRIORITY);
@@ -331,9 +326,8 @@ static size_t heap_bytes(void)
 
 /* DELAYED_RECORDS=10000000 in the environment selects the full size. The simulated disk is on the same heap,
  * so the test measures the memory that destroying the index releases. */
-static void test_memory_with_million_delayed_records_stays_small(void **state)
+TEST(test_memory_with_million_delayed_records_stays_small)
 {
-    (void)state;
     const char *given = getenv("DELAYED_RECORDS");
     int64_t total = given != NULL ? atoll(given) : 1000000, found = 0;
     struct fixture *f = start(unit_seed(), true);
@@ -363,10 +357,9 @@ static void test_memory_with_million_delayed_records_stays_small(void **state)
     stop(f);
 }
 
-static void test_large_batch_is_indexed_in_several_steps(void **state)
+TEST(test_large_batch_is_indexed_in_several_steps)
 {
     enum { RECORDS = 7000, BODY_BYTES = 1000 };
-    (void)state;
     for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_GZIP; codec++) {
         struct fixture *f = start(unit_seed(), false);
         for (int64_t i = 0; i < RECORDS; i++)
@@ -387,9 +380,8 @@ static void test_large_batch_is_indexed_in_several_steps(void **state)
     }
 }
 
-static void test_restart_below_checkpoint_keeps_only_its_committed_part(void **state)
+TEST(test_restart_below_checkpoint_keeps_only_its_committed_part)
 {
-    (void)state;
     struct fixture *f = start(unit_seed(), true);
     append(f, 50000, BATCH_NONE, true);
     array_log_run(&f->log, 2000);
@@ -417,9 +409,8 @@ static void append_held(struct fixture *f, int64_t until_ms, enum batch_codec co
     commit(f, codec, true);
 }
 
-static void test_holds_of_exchanges_are_known_from_files_and_from_the_log(void **state)
+TEST(test_holds_of_exchanges_are_known_from_files_and_from_the_log)
 {
-    (void)state;
     struct fixture *f = start(1, true);
     append(f, 80000, BATCH_NONE, true);
     append_held(f, 500, BATCH_NONE);
@@ -442,20 +433,4 @@ static void test_holds_of_exchanges_are_known_from_files_and_from_the_log(void *
         assert_int_equal(side_index_skip_unheld(f->index, 0, 900), 0);
     }
     stop(f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queries_under_restarts_and_corruption_match_sorted_array),
-        cmocka_unit_test(test_restart_with_files_reads_only_what_no_file_has),
-        cmocka_unit_test(test_write_on_full_disk_is_repeated_later),
-        cmocka_unit_test(test_write_awaits_the_directory_of_a_new_log_without_a_warning),
-        cmocka_unit_test(test_plain_records_with_small_backlog_need_no_reads_and_keep_one_checkpoint),
-        cmocka_unit_test(test_memory_with_million_delayed_records_stays_small),
-        cmocka_unit_test(test_large_batch_is_indexed_in_several_steps),
-        cmocka_unit_test(test_restart_below_checkpoint_keeps_only_its_committed_part),
-        cmocka_unit_test(test_holds_of_exchanges_are_known_from_files_and_from_the_log),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

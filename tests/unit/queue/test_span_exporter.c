@@ -6,12 +6,10 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/sim_bucket.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct {
     struct sim *sim;
@@ -64,10 +62,9 @@ static int64_t wall_ms(void *data)
     return 0;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     struct error error;
-    (void)state;
     f.sim = sim_create(1);
     f.status = 200;
     f.requests = 0;
@@ -79,9 +76,8 @@ static int set_up(void **state)
                                 &f.exporter, &error);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     if (f.exporter != NULL)
         span_exporter_close(f.exporter, on_closed, NULL);
     run(2000);
@@ -92,10 +88,11 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_absent_collector_costs_a_bounded_buffer_and_every_span_is_counted(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_absent_collector_costs_a_bounded_buffer_and_every_span_is_counted)
 {
     enum { SPANS = 50000 };
-    (void)state;
     f.status = 0;
     add(SPANS);
     run(200000);
@@ -108,9 +105,8 @@ static void test_absent_collector_costs_a_bounded_buffer_and_every_span_is_count
     assert_int_equal(metric("flotilla_spans_exported_total") + metric("flotilla_spans_dropped_total"), SPANS);
 }
 
-static void test_permanent_rejection_is_not_repeated(void **state)
+TEST(test_permanent_rejection_is_not_repeated)
 {
-    (void)state;
     f.status = 400;
     add(3);
     run(60000);
@@ -118,9 +114,8 @@ static void test_permanent_rejection_is_not_repeated(void **state)
     assert_int_equal(metric("flotilla_spans_dropped_total"), 3);
 }
 
-static void test_close_sends_the_remaining_spans(void **state)
+TEST(test_close_sends_the_remaining_spans)
 {
-    (void)state;
     add(1);
     span_exporter_close(f.exporter, on_closed, NULL);
     run(2000);
@@ -138,10 +133,9 @@ static void apply(struct span_tracker *t, struct message_event e, bool leads)
     bytes_close(&encoded);
 }
 
-static void test_new_leader_exports_a_delivery_unless_it_has_missed_events(void **state)
+TEST(test_new_leader_exports_a_delivery_unless_it_has_missed_events)
 {
     struct span_tracker *t = span_tracker_create(f.exporter);
-    (void)state;
     for (int64_t offset = 0; offset < 2; offset++)
         apply(t, (struct message_event){MESSAGE_SAMPLED, offset, offset + 1, .other_ms = 1}, false);
     apply(t, (struct message_event){MESSAGE_DELIVERED, 0, 2, 10, .deliveries = 1}, false);
@@ -152,11 +146,10 @@ static void test_new_leader_exports_a_delivery_unless_it_has_missed_events(void 
     span_tracker_destroy(t);
 }
 
-static void test_messages_beyond_the_limit_are_counted_as_drops(void **state)
+TEST(test_messages_beyond_the_limit_are_counted_as_drops)
 {
     enum { MESSAGES = 40000 };
     struct span_tracker *t = span_tracker_create(f.exporter);
-    (void)state;
     for (int64_t offset = 0; offset < MESSAGES; offset++)
         apply(t, (struct message_event){MESSAGE_SAMPLED, offset, offset + 1, .other_ms = 1}, true);
     assert_in_range(metric("flotilla_spans_dropped_total"), 1, MESSAGES / 2);
@@ -165,18 +158,4 @@ static void test_messages_beyond_the_limit_are_counted_as_drops(void **state)
     assert_int_equal(metric("flotilla_spans_exported_total") + metric("flotilla_spans_dropped_total"),
                      MESSAGES);
     span_tracker_destroy(t);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_absent_collector_costs_a_bounded_buffer_and_every_span_is_counted),
-        TEST(test_permanent_rejection_is_not_repeated),
-        TEST(test_close_sends_the_remaining_spans),
-        TEST(test_new_leader_exports_a_delivery_unless_it_has_missed_events),
-        TEST(test_messages_beyond_the_limit_are_counted_as_drops),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,8 @@
 #include "node/base/prng.h"
 #include "node/queue/table/state_entry.h"
 #include "node/queue/table/table.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 enum { OFFSETS = 64 };
 
@@ -86,9 +87,8 @@ static void assert_summaries_equal(const struct range_set *set, const struct ran
     assert_int_equal(set->redelivered, redelivered);
 }
 
-static void test_range_set_after_random_changes_equals_an_array(void **state)
+TEST(test_range_set_after_random_changes_equals_an_array)
 {
-    (void)state;
     struct prng p;
     prng_init(&p, 1);
     struct range_set set = {0};
@@ -135,9 +135,8 @@ static void fill(struct queue_table *t)
                    .range = {110, 111, MESSAGE_MOVING, .reason = 1, .detail = "bad", .detail_size = 3}});
 }
 
-static void test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that(void **state)
+TEST(test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that)
 {
-    (void)state;
     const struct operation advance = {OPERATION_ADVANCE, 7, .advance = {0, 20, 10}};
     const struct operation end = {OPERATION_DOUBT, .doubt.offset = 10};
     struct queue_table t = {0}, copy = {0};
@@ -158,9 +157,8 @@ static void test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that(
     queue_table_clear(&t);
 }
 
-static void test_snapshot_restores_every_field(void **state)
+TEST(test_snapshot_restores_every_field)
 {
-    (void)state;
     struct queue_table t = {0}, copy = {0};
     fill(&t);
     struct bytes snapshot = {0};
@@ -180,9 +178,8 @@ static void test_snapshot_restores_every_field(void **state)
     queue_table_clear(&copy);
 }
 
-static void test_size_and_moving_queues_follow_the_operations(void **state)
+TEST(test_size_and_moving_queues_follow_the_operations)
 {
-    (void)state;
     struct queue_table t = {0};
     execute(&t, (struct operation){OPERATION_CREATE, 3, .create = {1, 0}});
     execute(&t, (struct operation){OPERATION_PUT, 3, .range = {0, 1, MESSAGE_READY}});
@@ -201,9 +198,8 @@ static void test_size_and_moving_queues_follow_the_operations(void **state)
     assert_int_equal(queue_table_ranges(&t), 0);
 }
 
-static void test_encoding_of_an_entry_is_stable(void **state)
+TEST(test_encoding_of_an_entry_is_stable)
 {
-    (void)state;
     struct bytes operations = {0}, entry = {0};
     operation_encode(&(struct operation){OPERATION_ADVANCE, 1, .advance = {0, 10, 10}}, &operations);
     operation_encode(
@@ -218,9 +214,8 @@ static void test_encoding_of_an_entry_is_stable(void **state)
     bytes_close(&entry);
 }
 
-static void test_operation_that_does_not_fit_is_corrupt(void **state)
+TEST(test_operation_that_does_not_fit_is_corrupt)
 {
-    (void)state;
     struct queue_table t = {0};
     fill(&t);
     const struct operation invalid[] = {
@@ -242,9 +237,8 @@ static void test_operation_that_does_not_fit_is_corrupt(void **state)
     queue_table_clear(&t);
 }
 
-static void test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied(void **state)
+TEST(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied)
 {
-    (void)state;
     struct queue_table t = {0}, copy = {0};
     struct bytes bytes = {0};
     fill(&t);
@@ -264,9 +258,8 @@ static void test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copie
     bytes_close(&bytes);
 }
 
-static void test_hottest_key_is_found_in_a_sample(void **state)
+TEST(test_hottest_key_is_found_in_a_sample)
 {
-    (void)state;
     struct range_set set = {0};
     assert_null(range_set_hottest(&set));
     for (int64_t i = 1; i < 3000; i++)
@@ -275,29 +268,12 @@ static void test_hottest_key_is_found_in_a_sample(void **state)
     range_set_clear(&set);
 }
 
-static void test_numbers_of_rules_are_stable(void **state)
+TEST(test_numbers_of_rules_are_stable)
 {
-    (void)state;
     static const char *const names[] = {
         "ttl",     "max_length", "max_attempts", "rejected",  "no_route",   "purge",    "seek",
         "redrive", "deleted",    "compaction",   "retention", "unreadable", "declined", "purge_in_doubt"};
     assert_int_equal(sizeof names / sizeof *names, QUEUE_RULES);
     for (unsigned i = 0; i < QUEUE_RULES; i++)
         assert_string_equal(queue_rules[i].name, names[i]);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_range_set_after_random_changes_equals_an_array),
-        cmocka_unit_test(test_table_in_doubt_keeps_only_settlements_until_a_leader_ends_that),
-        cmocka_unit_test(test_snapshot_restores_every_field),
-        cmocka_unit_test(test_size_and_moving_queues_follow_the_operations),
-        cmocka_unit_test(test_encoding_of_an_entry_is_stable),
-        cmocka_unit_test(test_operation_that_does_not_fit_is_corrupt),
-        cmocka_unit_test(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied),
-        cmocka_unit_test(test_hottest_key_is_found_in_a_sample),
-        cmocka_unit_test(test_numbers_of_rules_are_stable),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,10 +15,8 @@ static int64_t wall_ms(void *data)
     return sim_wall_ms(data);
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
-    (void)state;
-
     memset(&f, 0, sizeof f);
     f.sim = sim_create(fixture_seed);
     struct sim_host *host = sim_host_create(f.sim, "node");
@@ -36,9 +34,8 @@ int set_up(void **state)
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     remote_store_destroy(f.store);
     bucket_close(f.bucket);
     sim_run_for(f.sim, 100 * NS_PER_S);

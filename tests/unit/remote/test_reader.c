@@ -19,6 +19,8 @@ static int set_up_log(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_log, tear_down);
+
 static int64_t random_from(int64_t from, int64_t end)
 {
     return from + (int64_t)sim_random(f.sim, (uint64_t)(end - from));
@@ -61,9 +63,13 @@ static void check_batches(int64_t offset, size_t max_bytes)
         assert_false(f.records[next].exists);
 }
 
-static void test_read_at_any_offset_returns_the_next_records_or_spans_the_hole(void **state)
+#define TEST_BOTH_BUDGETS(name)                                                                              \
+    TEST_CASE(#name, name, set_up_log, tear_down, NULL);                                                     \
+    TEST_CASE(#name " without a budget", name, set_up_log, tear_down, &r);                                   \
+    TEST_FUNCTION(name)
+
+TEST_BOTH_BUDGETS(test_read_at_any_offset_returns_the_next_records_or_spans_the_hole)
 {
-    (void)state;
     const int64_t end = remote_log_end_offset(&f.log);
     for (int64_t offset = f.log.first_offset; offset < end; offset++) {
         const bool is_limited = sim_random(f.sim, 3) == 0;
@@ -81,17 +87,15 @@ static void test_read_at_any_offset_returns_the_next_records_or_spans_the_hole(v
     assert_null(remote_store_health(f.store).damage);
 }
 
-static void test_read_while_retained_results_fill_the_budget_succeeds(void **state)
+TEST_BOTH_BUDGETS(test_read_while_retained_results_fill_the_budget_succeeds)
 {
-    (void)state;
     remote_set_retained(f.store, MIB);
     assert_int_equal(read_at(&r, f.log.first_offset), 0);
     remote_set_retained(f.store, 0);
 }
 
-static void test_find_returns_the_first_part_that_matches(void **state)
+TEST_BOTH_BUDGETS(test_find_returns_the_first_part_that_matches)
 {
-    (void)state;
     const int64_t end = remote_log_end_offset(&f.log);
     for (int round = 0; round < ROUNDS; round++) {
         const struct remote_query q = {
@@ -116,9 +120,8 @@ static void test_find_returns_the_first_part_that_matches(void **state)
     }
 }
 
-static void test_find_timestamp_returns_the_first_record_of_the_range(void **state)
+TEST_BOTH_BUDGETS(test_find_timestamp_returns_the_first_record_of_the_range)
 {
-    (void)state;
     const int64_t end = remote_log_end_offset(&f.log);
     for (int round = 0; round < ROUNDS; round++) {
         const int64_t from = random_from(f.log.first_offset, end);
@@ -137,9 +140,8 @@ static void test_find_timestamp_returns_the_first_record_of_the_range(void **sta
     }
 }
 
-static void test_filter_is_that_of_the_chunk(void **state)
+TEST_BOTH_BUDGETS(test_filter_is_that_of_the_chunk)
 {
-    (void)state;
     for (size_t i = TRIMMED; i < CHUNKS; i++) {
         remote_read_filter(source(), prepare(&r), f.chunks[i].end_offset - 1, on_done);
         assert_int_equal(await(&r), 0);
@@ -157,7 +159,7 @@ static void on_dropped(struct remote_req *req, int status)
     slice_unref(&req->bytes);
 }
 
-static void test_requests_can_be_canceled_and_the_store_destroyed_at_any_time(void **state)
+TEST_BOTH_BUDGETS(test_requests_can_be_canceled_and_the_store_destroyed_at_any_time)
 {
     const int64_t end = remote_log_end_offset(&f.log);
     struct remote_req reqs[8] = {0};
@@ -200,9 +202,8 @@ static int walk_next(struct remote_walk *w)
     return await(&r);
 }
 
-static void test_walk_visits_and_verifies_the_objects_that_are_not_trimmed(void **state)
+TEST(test_walk_visits_and_verifies_the_objects_that_are_not_trimmed)
 {
-    (void)state;
     struct remote_walk w = {0};
     size_t chunk = TRIMMED, pages = 0;
     remote_walk_start(&w, f.env, (struct remote_buckets){{f.bucket}, 1}, GROUP, &f.log);
@@ -224,9 +225,8 @@ static void test_walk_visits_and_verifies_the_objects_that_are_not_trimmed(void 
     remote_walk_close(&w);
 }
 
-static void test_walk_reports_a_missing_page_and_skips_its_children(void **state)
+TEST(test_walk_reports_a_missing_page_and_skips_its_children)
 {
-    (void)state;
     struct remote_walk w = {0};
     assert_true(sim_bucket_lose(f.server, name_of(&f.log.parts[0])));
     remote_walk_start(&w, f.env, (struct remote_buckets){{f.bucket, f.bucket}, 2}, GROUP, &f.log);
@@ -238,11 +238,10 @@ static void test_walk_reports_a_missing_page_and_skips_its_children(void **state
     remote_walk_close(&w);
 }
 
-static void test_chunk_that_ends_with_a_skip_has_its_epoch(void **state)
+TEST_WITH(test_chunk_that_ends_with_a_skip_has_its_epoch, NULL, NULL)
 {
     unsigned char batches[2][BATCH_HEADER_SIZE];
     struct remote_part chunk;
-    (void)state;
     batch_empty_encode(batches[0], 0, 1, 1);
     batch_skip_encode(batches[1], 1, 100, 2);
     const struct slice slice = {NULL, (unsigned char *)batches, sizeof batches};
@@ -254,26 +253,8 @@ static void test_chunk_that_ends_with_a_skip_has_its_epoch(void **state)
     chunk_builder_destroy(b);
 }
 
-#define TEST(test) cmocka_unit_test_setup_teardown(test, set_up_log, tear_down)
-#define WITH_BOTH_BUDGETS(test)                                                                              \
-    TEST(test),                                                                                              \
-    {                                                                                                        \
-#test " without a budget", test, set_up_log, tear_down, &r                                           \
-    }
-
-int main(void)
+int main(int argc, char **argv)
 {
     fixture_seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        WITH_BOTH_BUDGETS(test_read_at_any_offset_returns_the_next_records_or_spans_the_hole),
-        WITH_BOTH_BUDGETS(test_read_while_retained_results_fill_the_budget_succeeds),
-        WITH_BOTH_BUDGETS(test_find_returns_the_first_part_that_matches),
-        WITH_BOTH_BUDGETS(test_find_timestamp_returns_the_first_record_of_the_range),
-        WITH_BOTH_BUDGETS(test_filter_is_that_of_the_chunk),
-        WITH_BOTH_BUDGETS(test_requests_can_be_canceled_and_the_store_destroyed_at_any_time),
-        cmocka_unit_test(test_chunk_that_ends_with_a_skip_has_its_epoch),
-        TEST(test_walk_visits_and_verifies_the_objects_that_are_not_trimmed),
-        TEST(test_walk_reports_a_missing_page_and_skips_its_children),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

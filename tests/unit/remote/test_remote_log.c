@@ -105,9 +105,10 @@ static void check_against_model(void)
         assert_in_range(f.log.count, 1, 7 * (FANOUT - 1));
 }
 
-static void test_random_changes_and_snapshots_match_a_list_of_chunks(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_random_changes_and_snapshots_match_a_list_of_chunks)
 {
-    (void)state;
     for (int i = 0; i < CHANGES; i++) {
         const size_t run = remote_log_full_run(&f.log, FANOUT);
         struct remote_change change = f.log.count > 0 && sim_random(f.sim, 15) == 0   ? next_trim()
@@ -134,9 +135,8 @@ static void test_random_changes_and_snapshots_match_a_list_of_chunks(void **stat
         assert_rejected(c, status);                                                                          \
     } while (0)
 
-static void test_change_that_does_not_fit_is_rejected(void **state)
+TEST(test_change_that_does_not_fit_is_rejected)
 {
-    (void)state;
     for (int i = 0; i < FANOUT; i++)
         assert_int_equal(apply_to(&f.log, next_chunk()), 0);
     const struct remote_change trim_all = {.kind = REMOTE_TRIM,
@@ -160,9 +160,8 @@ static void test_change_that_does_not_fit_is_rejected(void **state)
     bytes_close(&pages[FANOUT + 1]);
 }
 
-static void test_block_with_any_changed_bit_is_corrupt(void **state)
+TEST(test_block_with_any_changed_bit_is_corrupt)
 {
-    (void)state;
     struct remote_block block;
     add_chunks(1, 1, 50);
     struct slice content = get_directly(name_of(f.chunks));
@@ -190,9 +189,8 @@ static int decode_changed(const struct remote_part *parent, struct remote_part b
     return status;
 }
 
-static void test_listing_with_a_block_outside_its_chunk_is_corrupt(void **state)
+TEST(test_listing_with_a_block_outside_its_chunk_is_corrupt)
 {
-    (void)state;
     add_chunks(1, 1, 50);
     struct remote_part moved = f.blocks[0], foreign = f.blocks[0];
     moved.position++;
@@ -202,9 +200,8 @@ static void test_listing_with_a_block_outside_its_chunk_is_corrupt(void **state)
     assert_int_equal(decode_changed(f.chunks, foreign), ERR_CORRUPT);
 }
 
-static void test_only_canonical_names_are_parsed(void **state)
+TEST(test_only_canonical_names_are_parsed)
 {
-    (void)state;
     static const char expected[] = "remote/ffffffffffffffff-0000000000000002-00000001-000000ab";
     char name[BUCKET_NAME_SIZE];
     struct remote_object o;
@@ -216,17 +213,8 @@ static void test_only_canonical_names_are_parsed(void **state)
     assert_false(remote_parse_name("remote/1-2-3-4", &id, &o));
 }
 
-#define TEST(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
     fixture_seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        TEST(test_random_changes_and_snapshots_match_a_list_of_chunks),
-        TEST(test_change_that_does_not_fit_is_rejected),
-        TEST(test_block_with_any_changed_bit_is_corrupt),
-        TEST(test_listing_with_a_block_outside_its_chunk_is_corrupt),
-        TEST(test_only_canonical_names_are_parsed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -56,9 +56,10 @@ static uint64_t await_replays_ms(void)
 
 /* ---- the cache ---- */
 
-static void test_cold_read_needs_one_request_for_each_level_and_readers_share_them(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_cold_read_needs_one_request_for_each_level_and_readers_share_them)
 {
-    (void)state;
     add_chunks(9, 4, 100);
     const uint64_t before = get_count();
     for (size_t i = 0; i < 10; i++)
@@ -72,7 +73,7 @@ static void test_cold_read_needs_one_request_for_each_level_and_readers_share_th
     assert_true(metric("flotilla_remote_requests_total", "operation=\"read\"") == 4);
 }
 
-static void test_replay_downloads_in_parallel_and_each_range_once(void **state)
+TEST(test_replay_downloads_in_parallel_and_each_range_once)
 {
     const size_t blocks_each = *state != NULL ? 1 : 16, blocks = 240;
     add_chunks(blocks / blocks_each, blocks_each, 100);
@@ -85,9 +86,11 @@ static void test_replay_downloads_in_parallel_and_each_range_once(void **state)
     assert_int_equal(replays->failures, 0);
 }
 
-static void test_replay_with_a_small_budget_evicts_no_prefetch(void **state)
+TEST_CASE("test_replay_of_small_chunks_downloads_in_parallel",
+          test_replay_downloads_in_parallel_and_each_range_once, set_up, tear_down, &r);
+
+TEST(test_replay_with_a_small_budget_evicts_no_prefetch)
 {
-    (void)state;
     add_chunks(4, 8, 250 * KIB);
     reopen(4 * MIB);
     set_latency_ms(LATENCY_MS);
@@ -100,9 +103,8 @@ static void test_replay_with_a_small_budget_evicts_no_prefetch(void **state)
     assert_in_range(f.peak_bytes, 2 * MIB, 4 * MIB);
 }
 
-static void test_replay_does_not_delay_a_random_read(void **state)
+TEST(test_replay_does_not_delay_a_random_read)
 {
-    (void)state;
     add_chunks(9, 32, 20 * KIB);
     reopen(MIB);
     set_latency_ms(LATENCY_MS);
@@ -115,9 +117,8 @@ static void test_replay_does_not_delay_a_random_read(void **state)
     await_replays_ms();
 }
 
-static void test_thousand_readers_stay_within_the_budget(void **state)
+TEST(test_thousand_readers_stay_within_the_budget)
 {
-    (void)state;
     add_chunks(20, 16, 10 * KIB);
     reopen(MIB);
     set_latency_ms(LATENCY_MS);
@@ -129,9 +130,8 @@ static void test_thousand_readers_stay_within_the_budget(void **state)
     assert_in_range(f.peak_bytes, MIB / 2, MIB);
 }
 
-static void test_blocks_above_the_budget_are_read_one_at_a_time(void **state)
+TEST(test_blocks_above_the_budget_are_read_one_at_a_time)
 {
-    (void)state;
     add_chunks(1, 4, MIB);
     reopen(MIB / 2);
     for (int64_t i = 0; i < 4; i++)
@@ -144,7 +144,7 @@ static void test_blocks_above_the_budget_are_read_one_at_a_time(void **state)
 }
 
 /* They poll at 200 ms, and need more blocks than the cache holds. */
-static void test_readers_that_cannot_wait_all_find_their_blocks(void **state)
+TEST(test_readers_that_cannot_wait_all_find_their_blocks)
 {
     enum { COUNT = 40 };
     bool is_served[COUNT] = {0};
@@ -169,6 +169,9 @@ static void test_readers_that_cannot_wait_all_find_their_blocks(void **state)
     assert_in_range(get_count() - before, COUNT, *state != NULL ? 3 * COUNT : COUNT + f.log.sequence);
 }
 
+TEST_CASE("test_readers_that_cannot_wait_find_their_blocks_without_the_listings",
+          test_readers_that_cannot_wait_all_find_their_blocks, set_up, tear_down, &r);
+
 /* ---- failures ---- */
 
 static void assert_damaged(int64_t offset, const struct remote_part *part)
@@ -179,9 +182,8 @@ static void assert_damaged(int64_t offset, const struct remote_part *part)
     assert_null(remote_store_health(f.store).failure);
 }
 
-static void test_corrupt_block_is_shown_until_that_block_is_read(void **state)
+TEST(test_corrupt_block_is_shown_until_that_block_is_read)
 {
-    (void)state;
     add_chunks(1, 3, 100 * KIB);
     struct slice intact = get_directly(name_of(f.chunks));
     assert_true(sim_bucket_corrupt(f.server, name_of(f.chunks), 1000));
@@ -204,9 +206,8 @@ static void test_corrupt_block_is_shown_until_that_block_is_read(void **state)
     assert_null(remote_store_health(f.store).damage);
 }
 
-static void test_sabotage_serves_a_corrupt_chunk_as_one_without_records(void **state)
+TEST(test_sabotage_serves_a_corrupt_chunk_as_one_without_records)
 {
-    (void)state;
     add_chunks(1, 3, 100);
     assert_true(sim_bucket_corrupt(f.server, name_of(f.chunks), 100));
     f.env->sabotage = SABOTAGE_REMOTE_CORRUPTION_SERVED;
@@ -214,9 +215,8 @@ static void test_sabotage_serves_a_corrupt_chunk_as_one_without_records(void **s
     assert_int_equal(r.req.offset, 3);
 }
 
-static void test_missing_object_is_rarely_requested_and_shown_for_a_while(void **state)
+TEST(test_missing_object_is_rarely_requested_and_shown_for_a_while)
 {
-    (void)state;
     add_chunks(2, 1, 100);
     assert_true(sim_bucket_lose(f.server, name_of(f.chunks)));
     const uint64_t before = get_count();
@@ -231,9 +231,8 @@ static void test_missing_object_is_rarely_requested_and_shown_for_a_while(void *
     assert_null(remote_store_health(f.store).damage);
 }
 
-static void test_outage_fails_all_readers_soon_and_with_few_requests(void **state)
+TEST(test_outage_fails_all_readers_soon_and_with_few_requests)
 {
-    (void)state;
     add_chunks(1, 500, 10);
     assert_int_equal(read_at(&r, 0), 0);
     sim_bucket_set_faults(f.server, (struct sim_bucket_faults){.errors = 1000000});
@@ -252,9 +251,8 @@ static void test_outage_fails_all_readers_soon_and_with_few_requests(void **stat
     assert_null(remote_store_health(f.store).failure);
 }
 
-static void test_object_is_found_in_an_inherited_archive(void **state)
+TEST(test_object_is_found_in_an_inherited_archive)
 {
-    (void)state;
     const char *urls[] = {"invalid", "file:///empty", "file:///old"};
 
     struct bucket *old;
@@ -289,9 +287,8 @@ static int put_text(void)
     return put(written.object, slice_copy("content", 7));
 }
 
-static void test_write_needs_the_anchor(void **state)
+TEST(test_write_needs_the_anchor)
 {
-    (void)state;
     remote_store_set_anchor(f.store, NULL);
     assert_false(remote_store_is_writable(f.store));
     assert_int_equal(put_text(), ERR_REMOTE_UNAVAILABLE);
@@ -328,18 +325,16 @@ static int put_corrupted(void)
     return await(&r);
 }
 
-static void test_write_that_the_bucket_corrupts_fails(void **state)
+TEST(test_write_that_the_bucket_corrupts_fails)
 {
-    (void)state;
     set_latency_ms(LATENCY_MS);
     assert_int_equal(put_corrupted(), ERR_REMOTE_UNAVAILABLE);
     f.env->sabotage = SABOTAGE_CHUNK_UNVERIFIED;
     assert_int_equal(put_corrupted(), 0);
 }
 
-static void test_write_can_be_canceled_at_any_time(void **state)
+TEST(test_write_can_be_canceled_at_any_time)
 {
-    (void)state;
     for (int round = 0; round < 300; round++) {
         struct remote_put req = {.data = prepare(&r)->data};
         remote_put(f.store, &req, GROUP, written.object, slice_copy("content", 7), on_put);
@@ -352,14 +347,11 @@ static void test_write_can_be_canceled_at_any_time(void **state)
     }
 }
 
-#define TEST(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
 /* The bucket has no guard, and so permits no deletion. */
-static void test_spare_that_may_not_be_deleted_is_checked_only_every_five_minutes(void **state)
+TEST(test_spare_that_may_not_be_deleted_is_checked_only_every_five_minutes)
 {
     const struct remote_object object = {1, 1, 1};
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     put_directly(f.bucket, remote_object_name(GROUP, object, name), slice_copy("x", 1));
     spare_name(f.env, GROUP, object, name);
     put_directly(f.bucket, name, slice_copy("x", 1));
@@ -372,30 +364,8 @@ static void test_spare_that_may_not_be_deleted_is_checked_only_every_five_minute
     assert_non_null(sim_bucket_find(f.server, name));
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     fixture_seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        TEST(test_cold_read_needs_one_request_for_each_level_and_readers_share_them),
-        TEST(test_replay_downloads_in_parallel_and_each_range_once),
-        {"test_replay_of_small_chunks_downloads_in_parallel",
-         test_replay_downloads_in_parallel_and_each_range_once, set_up, tear_down, &r},
-        TEST(test_replay_with_a_small_budget_evicts_no_prefetch),
-        TEST(test_replay_does_not_delay_a_random_read),
-        TEST(test_thousand_readers_stay_within_the_budget),
-        TEST(test_blocks_above_the_budget_are_read_one_at_a_time),
-        TEST(test_readers_that_cannot_wait_all_find_their_blocks),
-        {"test_readers_that_cannot_wait_find_their_blocks_without_the_listings",
-         test_readers_that_cannot_wait_all_find_their_blocks, set_up, tear_down, &r},
-        TEST(test_corrupt_block_is_shown_until_that_block_is_read),
-        TEST(test_sabotage_serves_a_corrupt_chunk_as_one_without_records),
-        TEST(test_missing_object_is_rarely_requested_and_shown_for_a_while),
-        TEST(test_outage_fails_all_readers_soon_and_with_few_requests),
-        TEST(test_object_is_found_in_an_inherited_archive),
-        TEST(test_write_needs_the_anchor),
-        TEST(test_write_that_the_bucket_corrupts_fails),
-        TEST(test_write_can_be_canceled_at_any_time),
-        TEST(test_spare_that_may_not_be_deleted_is_checked_only_every_five_minutes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

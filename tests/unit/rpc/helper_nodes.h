@@ -4,11 +4,9 @@
 
 #include "node/rpc/internal.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PORT = 9292 };
 

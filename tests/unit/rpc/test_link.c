@@ -1,7 +1,9 @@
 /* Tests of connecting, the handshake, failure detection and the events that observers receive. */
 #include "tests/unit/rpc/helper_nodes.h"
 
-static void test_link_is_up_in_both_directions_after_start(void **state)
+TEST_FIXTURE(nodes_set_up, nodes_tear_down);
+
+TEST(test_link_is_up_in_both_directions_after_start)
 {
     struct nodes *s = *state;
     for (uint32_t from = 1; from <= NODES; from++) {
@@ -13,7 +15,7 @@ static void test_link_is_up_in_both_directions_after_start(void **state)
     assert_false(rpc_peer_is_up(s->node[1].rpc, 9));
 }
 
-static void test_killed_peer_is_reported_dead_immediately(void **state)
+TEST(test_killed_peer_is_reported_dead_immediately)
 {
     struct nodes *s = *state;
     sim_host_kill(s->node[2].host);
@@ -25,7 +27,7 @@ static void test_killed_peer_is_reported_dead_immediately(void **state)
     assert_int_equal(s->node[1].deaths[2], 1);
 }
 
-static void test_session_has_ended_only_if_it_is_dead_or_replaced(void **state)
+TEST(test_session_has_ended_only_if_it_is_dead_or_replaced)
 {
     struct nodes *s = *state;
     const struct rpc *rpc = s->node[1].rpc;
@@ -44,7 +46,7 @@ static void test_session_has_ended_only_if_it_is_dead_or_replaced(void **state)
     assert_false(rpc_session_has_ended(rpc, 2, second + 1));
 }
 
-static void test_session_has_not_ended_if_link_to_its_predecessor_is_still_up(void **state)
+TEST(test_session_has_not_ended_if_link_to_its_predecessor_is_still_up)
 {
     struct nodes *s = *state;
     uint64_t first = rpc_session(s->node[2].rpc);
@@ -59,7 +61,7 @@ static void test_session_has_not_ended_if_link_to_its_predecessor_is_still_up(vo
     assert_true(rpc_session_has_ended(s->node[1].rpc, 2, first));
 }
 
-static void test_frozen_peer_times_out_but_is_not_reported_dead(void **state)
+TEST(test_frozen_peer_times_out_but_is_not_reported_dead)
 {
     struct nodes *s = *state;
     sim_host_freeze(s->node[2].host);
@@ -70,7 +72,7 @@ static void test_frozen_peer_times_out_but_is_not_reported_dead(void **state)
     assert_int_equal(s->node[1].deaths[2], 0);
 }
 
-static void test_reconnect_is_reported_as_restart_only_if_peer_process_is_new(void **state)
+TEST(test_reconnect_is_reported_as_restart_only_if_peer_process_is_new)
 {
     struct nodes *s = *state;
     unsigned restarts = s->node[1].restarts[2];
@@ -89,7 +91,7 @@ static bool node_1_reaches_2(void *data)
 }
 
 /* Each attempt costs both nodes a handshake and log lines, so the reconnect rate must be limited. */
-static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **state)
+TEST(test_reconnects_back_off_if_link_breaks_after_each_handshake)
 {
     struct nodes *s = *state;
     uint64_t end_ns = sim_now_ns(s->sim) + UINT64_C(10000000000);
@@ -104,7 +106,7 @@ static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **
     assert_in_range(s->node[1].ups[2], 20, 150);
 }
 
-static void test_unreachable_peer_is_logged_at_limited_rate(void **state)
+TEST(test_unreachable_peer_is_logged_at_limited_rate)
 {
     struct nodes *s = *state;
     s->node[1].rpc->options.direct_only = true;
@@ -119,7 +121,7 @@ static void test_unreachable_peer_is_logged_at_limited_rate(void **state)
     assert_int_equal(count_log_lines(s, "peer is unreachable"), 2);
 }
 
-static void test_handshake_from_other_cluster_is_rejected(void **state)
+TEST(test_handshake_from_other_cluster_is_rejected)
 {
     struct nodes *s = *state;
     node_close(s, &s->node[1]);
@@ -131,7 +133,7 @@ static void test_handshake_from_other_cluster_is_rejected(void **state)
 }
 
 /* An operator has copied node 1's settings, including its id, to another host. */
-static void test_process_at_configured_address_wins_if_node_id_is_duplicated(void **state)
+TEST(test_process_at_configured_address_wins_if_node_id_is_duplicated)
 {
     struct nodes *s = *state;
     struct test_node *copy = &s->node[0];
@@ -156,7 +158,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_connections_without_handshake_are_limited_and_time_out(void **state)
+TEST(test_connections_without_handshake_are_limited_and_time_out)
 {
     struct nodes *s = *state;
     struct rpc *rpc = s->node[1].rpc;
@@ -178,7 +180,7 @@ static struct rpc_node_status full_disk(void *data)
     return (struct rpc_node_status){.disk_is_full = true};
 }
 
-static void test_ping_carries_status(void **state)
+TEST(test_ping_carries_status)
 {
     struct nodes *s = *state;
     rpc_set_status_source(s->node[2].rpc, full_disk, NULL);
@@ -187,7 +189,7 @@ static void test_ping_carries_status(void **state)
     assert_false(rpc_peer_status(s->node[1].rpc, 3).disk_is_full);
 }
 
-static void test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level(void **state)
+TEST(test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level)
 {
     struct nodes *s = *state;
     rpc_set_feature_levels(s->node[3].rpc, (struct feature_range){1, 2});
@@ -207,25 +209,4 @@ static void test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level(voi
     sim_host_kill(s->node[2].host);
     run_ms(s, 1000);
     assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_link_is_up_in_both_directions_after_start),
-        TEST(test_killed_peer_is_reported_dead_immediately),
-        TEST(test_session_has_ended_only_if_it_is_dead_or_replaced),
-        TEST(test_session_has_not_ended_if_link_to_its_predecessor_is_still_up),
-        TEST(test_frozen_peer_times_out_but_is_not_reported_dead),
-        TEST(test_reconnect_is_reported_as_restart_only_if_peer_process_is_new),
-        TEST(test_reconnects_back_off_if_link_breaks_after_each_handshake),
-        TEST(test_unreachable_peer_is_logged_at_limited_rate),
-        TEST(test_handshake_from_other_cluster_is_rejected),
-        TEST(test_process_at_configured_address_wins_if_node_id_is_duplicated),
-        TEST(test_connections_without_handshake_are_limited_and_time_out),
-        TEST(test_ping_carries_status),
-        TEST(test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,7 +22,9 @@ static void start(struct nodes *s, struct probe *p)
     assert_int_equal(p->completions, 0);
 }
 
-static void test_probe_of_running_peers_completes_after_round_trip(void **state)
+TEST_FIXTURE(nodes_set_up, nodes_tear_down);
+
+TEST(test_probe_of_running_peers_completes_after_round_trip)
 {
     struct probe p;
     start(*state, &p);
@@ -31,7 +33,7 @@ static void test_probe_of_running_peers_completes_after_round_trip(void **state)
     assert_true(p.saw_2_up);
 }
 
-static void test_probe_finds_link_down_after_peer_is_killed(void **state)
+TEST(test_probe_finds_link_down_after_peer_is_killed)
 {
     struct nodes *s = *state;
     struct probe p;
@@ -44,7 +46,7 @@ static void test_probe_finds_link_down_after_peer_is_killed(void **state)
 }
 
 /* Node 3 is frozen, so each round of probes lasts until its 50 ms timeout. */
-static void test_probe_waits_for_next_round_if_one_is_in_progress(void **state)
+TEST(test_probe_waits_for_next_round_if_one_is_in_progress)
 {
     struct nodes *s = *state;
     struct probe first, second;
@@ -60,7 +62,7 @@ static void test_probe_waits_for_next_round_if_one_is_in_progress(void **state)
     assert_int_equal(second.completions, 1);
 }
 
-static void test_rpc_can_close_after_running_probe_is_canceled(void **state)
+TEST(test_rpc_can_close_after_running_probe_is_canceled)
 {
     struct nodes *s = *state;
     struct probe p;
@@ -79,7 +81,7 @@ static void probe_again(struct rpc_probe *probe)
     rpc_probe_start(p->rpc, probe, probe_again);
 }
 
-static void test_probes_are_rate_limited_in_a_large_cluster(void **state)
+TEST(test_probes_are_rate_limited_in_a_large_cluster)
 {
     enum { PEERS = 40, PINGS_PER_S = 4000 };
     struct nodes *s = *state;
@@ -96,17 +98,4 @@ static void test_probes_are_rate_limited_in_a_large_cluster(void **state)
     rpc_probe_start(p.rpc, &p.probe, probe_again);
     run_ms(s, 1000);
     assert_in_range(p.completions, PINGS_PER_S / PEERS * 9 / 10, PINGS_PER_S / PEERS + 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_probe_of_running_peers_completes_after_round_trip),
-        TEST(test_probe_finds_link_down_after_peer_is_killed),
-        TEST(test_probe_waits_for_next_round_if_one_is_in_progress),
-        TEST(test_rpc_can_close_after_running_probe_is_canceled),
-        TEST(test_probes_are_rate_limited_in_a_large_cluster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

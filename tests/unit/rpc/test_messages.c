@@ -31,7 +31,9 @@ static int send_to_2(struct nodes *s, uint16_t type, struct slice payload)
     return rpc_send(s->node[1].rpc, 2, &message);
 }
 
-static void test_message_without_handler_is_ignored(void **state)
+TEST_FIXTURE(nodes_set_up, nodes_tear_down);
+
+TEST(test_message_without_handler_is_ignored)
 {
     struct nodes *s = *state;
     struct inbox inbox;
@@ -45,7 +47,7 @@ static void test_message_without_handler_is_ignored(void **state)
     assert_string_equal(inbox.text, "A/4 ");
 }
 
-static void test_batched_items_share_a_frame_and_keep_their_order(void **state)
+TEST(test_batched_items_share_a_frame_and_keep_their_order)
 {
     struct nodes *s = *state;
     struct rpc *rpc = s->node[1].rpc;
@@ -62,7 +64,7 @@ static void test_batched_items_share_a_frame_and_keep_their_order(void **state)
     assert_string_equal(inbox.text, "A122/0 A/7 A3/0 B4/0 B5/0 ");
 }
 
-static void test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write(void **state)
+TEST(test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write)
 {
     struct nodes *s = *state;
     const struct send_queue *q = &peer_find(s->node[1].rpc, 2)->output;
@@ -78,7 +80,7 @@ static void test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write(voi
     slice_unref(&payload);
 }
 
-static void test_send_queue_accepts_frame_of_any_size_while_below_limit(void **state)
+TEST(test_send_queue_accepts_frame_of_any_size_while_below_limit)
 {
     struct nodes *s = *state;
     struct rpc *rpc = s->node[1].rpc;
@@ -96,7 +98,7 @@ static void test_send_queue_accepts_frame_of_any_size_while_below_limit(void **s
     assert_string_equal(inbox.text, "A/1 A/4096 B/0 A/4096 ");
 }
 
-static void test_sending_on_blocked_link_fails_and_releases_payload(void **state)
+TEST(test_sending_on_blocked_link_fails_and_releases_payload)
 {
     struct nodes *s = *state;
     struct slice payload = filled_slice(10, 0);
@@ -106,7 +108,7 @@ static void test_sending_on_blocked_link_fails_and_releases_payload(void **state
     slice_unref(&payload);
 }
 
-static void test_broadcast_reaches_every_peer(void **state)
+TEST(test_broadcast_reaches_every_peer)
 {
     struct nodes *s = *state;
     struct inbox second, third;
@@ -116,18 +118,4 @@ static void test_broadcast_reaches_every_peer(void **state)
     run_ms(s, 10);
     assert_string_equal(second.text, "A/0 ");
     assert_string_equal(third.text, "A/0 ");
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_message_without_handler_is_ignored),
-        TEST(test_batched_items_share_a_frame_and_keep_their_order),
-        TEST(test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write),
-        TEST(test_send_queue_accepts_frame_of_any_size_while_below_limit),
-        TEST(test_sending_on_blocked_link_fails_and_releases_payload),
-        TEST(test_broadcast_reaches_every_peer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

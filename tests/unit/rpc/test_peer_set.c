@@ -53,6 +53,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, nodes_tear_down);
+
 /* Starts a process on the spare host. It has no generation, as with an empty disk. */
 static struct rpc *start_on_spare(struct nodes *s, uint32_t id, uint64_t version, struct events *e)
 {
@@ -62,7 +64,7 @@ static struct rpc *start_on_spare(struct nodes *s, uint32_t id, uint64_t version
     return s->node[0].rpc;
 }
 
-static void test_moved_node_is_reached_at_the_address_in_its_handshake(void **state)
+TEST(test_moved_node_is_reached_at_the_address_in_its_handshake)
 {
     struct nodes *s = *state;
     struct events moved, other;
@@ -78,7 +80,7 @@ static void test_moved_node_is_reached_at_the_address_in_its_handshake(void **st
     assert_true(rpc_peer_is_up(s->node[2].rpc, 1));
 }
 
-static void test_moved_node_raises_its_version_if_it_has_lost_the_counter(void **state)
+TEST(test_moved_node_raises_its_version_if_it_has_lost_the_counter)
 {
     struct nodes *s = *state;
     struct events moved, other;
@@ -101,7 +103,7 @@ static void move_without_knowing_node_2(struct nodes *s, struct events *moved)
     assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[0].rpc));
 }
 
-static void test_gossip_is_kept_while_the_link_to_the_old_address_seems_up(void **state)
+TEST(test_gossip_is_kept_while_the_link_to_the_old_address_seems_up)
 {
     struct nodes *s = *state;
     struct events moved;
@@ -110,7 +112,7 @@ static void test_gossip_is_kept_while_the_link_to_the_old_address_seems_up(void 
     move_without_knowing_node_2(s, &moved);
 }
 
-static void test_gossip_is_kept_despite_a_connection_from_the_previous_process(void **state)
+TEST(test_gossip_is_kept_despite_a_connection_from_the_previous_process)
 {
     struct nodes *s = *state;
     struct events moved;
@@ -121,7 +123,7 @@ static void test_gossip_is_kept_despite_a_connection_from_the_previous_process(v
     move_without_knowing_node_2(s, &moved);
 }
 
-static void test_outdated_gossip_does_not_replace_the_address_in_a_handshake(void **state)
+TEST(test_outdated_gossip_does_not_replace_the_address_in_a_handshake)
 {
     struct nodes *s = *state;
     struct events moved;
@@ -137,7 +139,7 @@ static void test_outdated_gossip_does_not_replace_the_address_in_a_handshake(voi
     assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[0].rpc));
 }
 
-static void test_copy_of_running_node_is_expelled_despite_higher_version(void **state)
+TEST(test_copy_of_running_node_is_expelled_despite_higher_version)
 {
     struct nodes *s = *state;
     struct events copy, original, other;
@@ -153,7 +155,7 @@ static void test_copy_of_running_node_is_expelled_despite_higher_version(void **
     assert_int_equal(s->node[2].downs[1], 0);
 }
 
-static void test_restarted_peer_keeps_known_address_while_a_copy_runs(void **state)
+TEST(test_restarted_peer_keeps_known_address_while_a_copy_runs)
 {
     struct nodes *s = *state;
     struct events copy;
@@ -163,7 +165,7 @@ static void test_restarted_peer_keeps_known_address_while_a_copy_runs(void **sta
     assert_int_equal(rpc_peer_session(s->node[2].rpc, 1), rpc_session(s->node[1].rpc));
 }
 
-static void test_unknown_node_is_a_guest_until_it_stays_away(void **state)
+TEST(test_unknown_node_is_a_guest_until_it_stays_away)
 {
     struct nodes *s = *state;
     struct events lagging;
@@ -180,7 +182,7 @@ static void test_unknown_node_is_a_guest_until_it_stays_away(void **state)
     assert_non_null(peer_find(s->node[1].rpc, 2));
 }
 
-static void test_unknown_node_is_rejected_if_it_has_never_been_a_member(void **state)
+TEST(test_unknown_node_is_rejected_if_it_has_never_been_a_member)
 {
     struct nodes *s = *state;
     struct events stranger;
@@ -191,7 +193,7 @@ static void test_unknown_node_is_rejected_if_it_has_never_been_a_member(void **s
     assert_true(count_log_lines(s, "start with --join") > 0);
 }
 
-static void test_retired_node_is_disconnected_and_learns_why(void **state)
+TEST(test_retired_node_is_disconnected_and_learns_why)
 {
     struct nodes *s = *state;
     struct events retired;
@@ -205,22 +207,4 @@ static void test_retired_node_is_disconnected_and_learns_why(void **state)
     assert_int_equal(s->node[1].deaths[3], 1);
     assert_true(rpc_session_has_ended(s->node[1].rpc, 3, session));
     node_close(s, &s->node[1]);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_moved_node_is_reached_at_the_address_in_its_handshake),
-        TEST(test_moved_node_raises_its_version_if_it_has_lost_the_counter),
-        TEST(test_gossip_is_kept_while_the_link_to_the_old_address_seems_up),
-        TEST(test_gossip_is_kept_despite_a_connection_from_the_previous_process),
-        TEST(test_outdated_gossip_does_not_replace_the_address_in_a_handshake),
-        TEST(test_copy_of_running_node_is_expelled_despite_higher_version),
-        TEST(test_restarted_peer_keeps_known_address_while_a_copy_runs),
-        TEST(test_unknown_node_is_a_guest_until_it_stays_away),
-        TEST(test_unknown_node_is_rejected_if_it_has_never_been_a_member),
-        TEST(test_retired_node_is_disconnected_and_learns_why),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

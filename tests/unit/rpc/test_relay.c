@@ -42,6 +42,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, nodes_tear_down);
+
 static void send_message(struct nodes *s, size_t size)
 {
     const struct slice payload = filled_slice(size, (int)(++flow.sent & 0xff));
@@ -103,7 +105,7 @@ static void add_nodes(struct nodes *s, uint32_t last, struct sim_host **hosts)
 
 /* ---- leaving the direct path ---- */
 
-static void test_link_cut_in_any_direction_is_relayed_and_returns_without_loss(void **state)
+TEST(test_link_cut_in_any_direction_is_relayed_and_returns_without_loss)
 {
     struct nodes *s = *state;
     for (unsigned directions = 1; directions <= 3; directions++) {
@@ -131,7 +133,7 @@ static void test_link_cut_in_any_direction_is_relayed_and_returns_without_loss(v
     assert_int_equal(s->node[1].deaths[2] + s->node[1].downs[3], 0);
 }
 
-static void test_sabotaged_link_stays_down(void **state)
+TEST(test_sabotaged_link_stays_down)
 {
     struct nodes *s = *state;
     sim_host_env(s->node[1].host)->sabotage = SABOTAGE_LINK_NOT_BYPASSED;
@@ -140,7 +142,7 @@ static void test_sabotaged_link_stays_down(void **state)
     assert_false(rpc_peer_is_up(s->node[1].rpc, 2));
 }
 
-static void test_link_that_is_cut_when_a_node_starts_is_relayed(void **state)
+TEST(test_link_that_is_cut_when_a_node_starts_is_relayed)
 {
     struct nodes *s = *state;
     for (unsigned i = 0; i < 2; i++) {
@@ -152,7 +154,7 @@ static void test_link_that_is_cut_when_a_node_starts_is_relayed(void **state)
     }
 }
 
-static void test_peer_behind_rejecting_firewall_is_relayed_and_not_dead(void **state)
+TEST(test_peer_behind_rejecting_firewall_is_relayed_and_not_dead)
 {
     struct nodes *s = *state;
     sim_link_reject(s->node[1].host, s->node[2].host);
@@ -168,7 +170,7 @@ static void test_peer_behind_rejecting_firewall_is_relayed_and_not_dead(void **s
     assert_int_equal(s->node[1].deaths[3], 1);
 }
 
-static void test_killed_peer_is_reported_dead_although_the_third_node_is_frozen(void **state)
+TEST(test_killed_peer_is_reported_dead_although_the_third_node_is_frozen)
 {
     struct nodes *s = *state;
     sim_host_freeze(s->node[3].host);
@@ -177,7 +179,7 @@ static void test_killed_peer_is_reported_dead_although_the_third_node_is_frozen(
     assert_int_equal(s->node[1].deaths[2], 1);
 }
 
-static void test_blocked_peer_is_not_relayed(void **state)
+TEST(test_blocked_peer_is_not_relayed)
 {
     struct nodes *s = *state;
     rpc_block_peers(s->node[2].rpc, (uint32_t[]){1}, 1);
@@ -187,7 +189,7 @@ static void test_blocked_peer_is_not_relayed(void **state)
     assert_int_equal(s->node[3].rpc->counts.relayed_bytes, 0);
 }
 
-static void test_frozen_or_restarting_peer_causes_no_tunnel(void **state)
+TEST(test_frozen_or_restarting_peer_causes_no_tunnel)
 {
     struct nodes *s = *state;
     for (uint64_t ms = 100; ms < 8000; ms += 370) {
@@ -211,7 +213,7 @@ static bool has_candidate(void *data)
 }
 
 /* Node 1 stalls just after an echo has shown that node 2 is back, with a direct attempt in flight. */
-static void test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attempt(void **state)
+TEST(test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attempt)
 {
     struct nodes *s = *state;
     sim_host_isolate(s->node[2].host);
@@ -229,7 +231,7 @@ static void test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attem
 }
 
 /* With this latency, the socket buffers carry far less than node 1 sends, so pings wait for over a second. */
-static void test_congested_link_is_not_relayed(void **state)
+TEST(test_congested_link_is_not_relayed)
 {
     struct nodes *s = *state;
     sim_network_latency(s->sim, 20 * NS_PER_MS, 20 * NS_PER_MS);
@@ -244,7 +246,7 @@ static void test_congested_link_is_not_relayed(void **state)
 
 /* ---- relays that fail ---- */
 
-static void test_link_finds_the_only_node_that_reaches_both_ends(void **state)
+TEST(test_link_finds_the_only_node_that_reaches_both_ends)
 {
     struct nodes *s = *state;
     struct sim_host *hosts[9];
@@ -256,7 +258,7 @@ static void test_link_finds_the_only_node_that_reaches_both_ends(void **state)
     assert_route(s, 8);
 }
 
-static void test_link_changes_its_relay_if_that_dies_or_freezes(void **state)
+TEST(test_link_changes_its_relay_if_that_dies_or_freezes)
 {
     struct nodes *s = *state;
     struct sim_host *hosts[6];
@@ -276,7 +278,7 @@ static void test_link_changes_its_relay_if_that_dies_or_freezes(void **state)
     }
 }
 
-static void test_healed_link_returns_early_if_its_relay_fails(void **state)
+TEST(test_healed_link_returns_early_if_its_relay_fails)
 {
     struct nodes *s = *state;
     relay_through_3(s);
@@ -287,7 +289,7 @@ static void test_healed_link_returns_early_if_its_relay_fails(void **state)
     assert_route(s, 0);
 }
 
-static void test_link_that_fails_again_soon_returns_later(void **state)
+TEST(test_link_that_fails_again_soon_returns_later)
 {
     struct nodes *s = *state;
     for (unsigned i = 0; i < 20; i++) {
@@ -307,7 +309,7 @@ static bool is_probing(void *data)
 }
 
 /* Each probe loses its first packet, and succeeds with the retransmission. */
-static void test_link_that_works_too_slowly_stays_relayed(void **state)
+TEST(test_link_that_works_too_slowly_stays_relayed)
 {
     struct nodes *s = *state;
     relay_through_3(s);
@@ -324,7 +326,7 @@ static void test_link_that_works_too_slowly_stays_relayed(void **state)
 }
 
 /* Every ping takes longer than the silence that starts the search, also that of the relay. */
-static void test_link_between_distant_nodes_is_relayed_and_returns(void **state)
+TEST(test_link_between_distant_nodes_is_relayed_and_returns)
 {
     struct nodes *s = *state;
     sim_network_latency(s->sim, 200 * NS_PER_MS, 220 * NS_PER_MS);
@@ -340,7 +342,7 @@ static void test_link_between_distant_nodes_is_relayed_and_returns(void **state)
 
 /* ---- the tunnel ---- */
 
-static void test_tunnel_limits_the_bytes_that_wait_at_the_relay(void **state)
+TEST(test_tunnel_limits_the_bytes_that_wait_at_the_relay)
 {
     struct nodes *s = *state;
     size_t limit;
@@ -356,7 +358,7 @@ static void test_tunnel_limits_the_bytes_that_wait_at_the_relay(void **state)
     assert_int_equal(flow.received, flow.sent);
 }
 
-static void test_frame_that_the_relay_loses_breaks_the_link(void **state)
+TEST(test_frame_that_the_relay_loses_breaks_the_link)
 {
     struct nodes *s = *state;
     relay_through_3(s);
@@ -369,7 +371,7 @@ static void test_frame_that_the_relay_loses_breaks_the_link(void **state)
     assert_route(s, 3);
 }
 
-static void test_frame_is_forwarded_only_for_its_source_and_only_to_a_peer(void **state)
+TEST(test_frame_is_forwarded_only_for_its_source_and_only_to_a_peer)
 {
     struct nodes *s = *state;
     const uint32_t ends[][2] = {{2, 2}, {9, 2}, {1, 9}, {1, 1}};
@@ -387,7 +389,7 @@ static void test_frame_is_forwarded_only_for_its_source_and_only_to_a_peer(void 
     assert_int_equal(s->node[3].rpc->counts.relayed_bytes, 0);
 }
 
-static void test_new_tunnel_of_a_source_replaces_its_previous_one(void **state)
+TEST(test_new_tunnel_of_a_source_replaces_its_previous_one)
 {
     struct nodes *s = *state;
     for (uint64_t id = 1; id <= 20; id++)
@@ -396,7 +398,7 @@ static void test_new_tunnel_of_a_source_replaces_its_previous_one(void **state)
     assert_int_equal(s->node[2].rpc->handshakes, 1);
 }
 
-static void test_ends_and_relay_can_close_or_be_removed(void **state)
+TEST(test_ends_and_relay_can_close_or_be_removed)
 {
     struct nodes *s = *state;
     relay_through_3(s);
@@ -426,7 +428,7 @@ static void store_status(struct rpc_request *req, int status, const struct rpc_r
 }
 
 /* Only the connection that carries the responses breaks, so node 1 sees no event. */
-static void test_request_fails_early_only_if_its_response_was_lost(void **state)
+TEST(test_request_fails_early_only_if_its_response_was_lost)
 {
     struct nodes *s = *state;
     struct rpc_call *calls[2] = {0};
@@ -446,33 +448,4 @@ static void test_request_fails_early_only_if_its_response_was_lost(void **state)
     rpc_respond(calls[0], 0, NULL);
     run_ms(s, 10);
     assert_int_equal(statuses[0], 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_link_cut_in_any_direction_is_relayed_and_returns_without_loss),
-        TEST(test_sabotaged_link_stays_down),
-        TEST(test_link_that_is_cut_when_a_node_starts_is_relayed),
-        TEST(test_peer_behind_rejecting_firewall_is_relayed_and_not_dead),
-        TEST(test_killed_peer_is_reported_dead_although_the_third_node_is_frozen),
-        TEST(test_blocked_peer_is_not_relayed),
-        TEST(test_frozen_or_restarting_peer_causes_no_tunnel),
-        TEST(test_stall_of_this_node_does_not_use_up_the_time_of_the_direct_attempt),
-        TEST(test_congested_link_is_not_relayed),
-        TEST(test_link_finds_the_only_node_that_reaches_both_ends),
-        TEST(test_link_changes_its_relay_if_that_dies_or_freezes),
-        TEST(test_healed_link_returns_early_if_its_relay_fails),
-        TEST(test_link_that_fails_again_soon_returns_later),
-        TEST(test_link_that_works_too_slowly_stays_relayed),
-        TEST(test_link_between_distant_nodes_is_relayed_and_returns),
-        TEST(test_tunnel_limits_the_bytes_that_wait_at_the_relay),
-        TEST(test_frame_that_the_relay_loses_breaks_the_link),
-        TEST(test_frame_is_forwarded_only_for_its_source_and_only_to_a_peer),
-        TEST(test_new_tunnel_of_a_source_replaces_its_previous_one),
-        TEST(test_ends_and_relay_can_close_or_be_removed),
-        TEST(test_request_fails_early_only_if_its_response_was_lost),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,6 +47,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, nodes_tear_down);
+
 static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct request *r = req->data;
@@ -71,7 +73,7 @@ static int send_bytes(struct nodes *s, struct request *r, enum rpc_request_type 
     return send_body(s, r, type, (struct rpc_body){.payload = &payload, .payload_count = 1}, timeout_ms);
 }
 
-static void test_request_with_header_and_payload_is_echoed(void **state)
+TEST(test_request_with_header_and_payload_is_echoed)
 {
     struct nodes *s = *state;
     struct request r;
@@ -89,7 +91,7 @@ static void test_request_with_header_and_payload_is_echoed(void **state)
     slice_unref(&r.payload);
 }
 
-static void test_out_of_order_responses_match_their_requests(void **state)
+TEST(test_out_of_order_responses_match_their_requests)
 {
     struct nodes *s = *state;
     struct request first, second;
@@ -103,7 +105,7 @@ static void test_out_of_order_responses_match_their_requests(void **state)
     assert_int_equal(second.status, ERR_NOT_LEADER);
 }
 
-static void test_response_after_timeout_is_ignored(void **state)
+TEST(test_response_after_timeout_is_ignored)
 {
     struct nodes *s = *state;
     struct request r;
@@ -115,7 +117,7 @@ static void test_response_after_timeout_is_ignored(void **state)
     assert_int_equal(r.status, ERR_TIMED_OUT);
 }
 
-static void test_request_fails_immediately_when_link_breaks(void **state)
+TEST(test_request_fails_immediately_when_link_breaks)
 {
     struct nodes *s = *state;
     struct request r;
@@ -127,7 +129,7 @@ static void test_request_fails_immediately_when_link_breaks(void **state)
     rpc_respond(held[0], 0, NULL); /* Responding is allowed after the close. */
 }
 
-static void test_close_cancels_pending_request(void **state)
+TEST(test_close_cancels_pending_request)
 {
     struct nodes *s = *state;
     struct request r;
@@ -136,7 +138,7 @@ static void test_close_cancels_pending_request(void **state)
     assert_int_equal(r.status, ERR_CANCELED);
 }
 
-static void test_response_is_dropped_if_requester_has_restarted(void **state)
+TEST(test_response_is_dropped_if_requester_has_restarted)
 {
     struct nodes *s = *state;
     struct request before, after;
@@ -153,7 +155,7 @@ static void test_response_is_dropped_if_requester_has_restarted(void **state)
     assert_int_equal(after.status, 0);
 }
 
-static void test_request_without_handler_gets_error(void **state)
+TEST(test_request_without_handler_gets_error)
 {
     struct nodes *s = *state;
     struct request removed, unknown;
@@ -165,7 +167,7 @@ static void test_request_without_handler_gets_error(void **state)
     assert_int_equal(unknown.status, ERR_UNSUPPORTED);
 }
 
-static void test_oversized_body_is_rejected_without_closing_link(void **state)
+TEST(test_oversized_body_is_rejected_without_closing_link)
 {
     struct nodes *s = *state;
     struct request r;
@@ -203,14 +205,14 @@ static void assert_sender_limits(struct nodes *s, size_t size)
     node_close(s, &s->node[1]);
 }
 
-static void test_sender_rejects_requests_while_too_many_are_outstanding(void **state)
+TEST(test_sender_rejects_requests_while_too_many_are_outstanding)
 {
     struct nodes *s = *state;
     s->node[1].rpc->options.requests_max = 2;
     assert_sender_limits(s, 1);
 }
 
-static void test_sender_rejects_requests_while_too_many_bytes_are_outstanding(void **state)
+TEST(test_sender_rejects_requests_while_too_many_bytes_are_outstanding)
 {
     struct nodes *s = *state;
     s->node[1].rpc->options.request_bytes_max = 1000;
@@ -240,21 +242,21 @@ static void assert_receiver_limits(struct nodes *s, size_t size)
     assert_int_equal(r[2].status, 0);
 }
 
-static void test_receiver_rejects_requests_while_too_many_are_outstanding(void **state)
+TEST(test_receiver_rejects_requests_while_too_many_are_outstanding)
 {
     struct nodes *s = *state;
     s->node[2].rpc->options.requests_max = 2;
     assert_receiver_limits(s, 1);
 }
 
-static void test_receiver_rejects_requests_while_too_many_bytes_are_outstanding(void **state)
+TEST(test_receiver_rejects_requests_while_too_many_bytes_are_outstanding)
 {
     struct nodes *s = *state;
     s->node[2].rpc->options.request_bytes_max = 1000;
     assert_receiver_limits(s, 600);
 }
 
-static void test_envelope_with_out_of_range_field_is_rejected(void **state)
+TEST(test_envelope_with_out_of_range_field_is_rejected)
 {
     struct nodes *s = *state;
     Flotilla__PeerForward request = FLOTILLA__PEER_FORWARD__INIT;
@@ -270,25 +272,4 @@ static void test_envelope_with_out_of_range_field_is_rejected(void **state)
         assert_int_equal(rpc_send(s->node[1].rpc, 2, &forged[i]), 0);
     run_ms(s, 10);
     assert_int_equal(s->node[2].rpc->counts.invalid_messages, 3);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_request_with_header_and_payload_is_echoed),
-        TEST(test_out_of_order_responses_match_their_requests),
-        TEST(test_response_after_timeout_is_ignored),
-        TEST(test_request_fails_immediately_when_link_breaks),
-        TEST(test_close_cancels_pending_request),
-        TEST(test_response_is_dropped_if_requester_has_restarted),
-        TEST(test_request_without_handler_gets_error),
-        TEST(test_oversized_body_is_rejected_without_closing_link),
-        TEST(test_sender_rejects_requests_while_too_many_are_outstanding),
-        TEST(test_sender_rejects_requests_while_too_many_bytes_are_outstanding),
-        TEST(test_receiver_rejects_requests_while_too_many_are_outstanding),
-        TEST(test_receiver_rejects_requests_while_too_many_bytes_are_outstanding),
-        TEST(test_envelope_with_out_of_range_field_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -83,6 +83,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, nodes_tear_down);
+
 static bool is_up(struct nodes *s, uint32_t from, uint32_t to)
 {
     return rpc_peer_is_up(s->node[from].rpc, to);
@@ -219,7 +221,7 @@ static void assert_attack_has_no_effect(struct nodes *s, struct tls_context *con
 
 /* ---- modes ---- */
 
-static void test_link_is_up_only_if_modes_are_compatible(void **state)
+TEST(test_link_is_up_only_if_modes_are_compatible)
 {
     struct nodes *s = *state;
     for (enum peer_security from = PEER_SECURITY_OFF; from <= PEER_SECURITY_REQUIRE; from++) {
@@ -235,7 +237,7 @@ static void test_link_is_up_only_if_modes_are_compatible(void **state)
     }
 }
 
-static void test_mismatched_modes_are_explained_on_both_nodes(void **state)
+TEST(test_mismatched_modes_are_explained_on_both_nodes)
 {
     struct nodes *s = *state;
     restart(s, 1, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -247,7 +249,7 @@ static void test_mismatched_modes_are_explained_on_both_nodes(void **state)
     assert_true(count_log_lines(s, "if the peer has peer-security off, set accept there first") > 0);
 }
 
-static void test_killed_peer_is_reported_dead_immediately_with_tls(void **state)
+TEST(test_killed_peer_is_reported_dead_immediately_with_tls)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -262,7 +264,7 @@ static void test_killed_peer_is_reported_dead_immediately_with_tls(void **state)
 /* ---- attacks ---- */
 
 /* Lesson: a client with valid credentials could pass as a peer. */
-static void test_hello_is_rejected_unless_certificate_names_its_node(void **state)
+TEST(test_hello_is_rejected_unless_certificate_names_its_node)
 {
     struct nodes *s = *state;
     static const char *const wrong_names[] = {NULL,
@@ -283,7 +285,7 @@ static void test_hello_is_rejected_unless_certificate_names_its_node(void **stat
         attack(s, context_with(s, &ca, "URI:flotilla://test/node/3"), perfect_hello(s))->received_size > 0);
 }
 
-static void test_frames_are_not_parsed_with_client_certificate(void **state)
+TEST(test_frames_are_not_parsed_with_client_certificate)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -312,7 +314,7 @@ static size_t intercept(struct nodes *s, struct tls_context *context)
     return a->received_size;
 }
 
-static void test_hello_is_not_sent_unless_certificate_names_the_peer(void **state)
+TEST(test_hello_is_not_sent_unless_certificate_names_the_peer)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -323,7 +325,7 @@ static void test_hello_is_not_sent_unless_certificate_names_the_peer(void **stat
     assert_true(intercept(s, context_with(s, &ca, "URI:flotilla://test/node/3")) > 0);
 }
 
-static void test_node_is_isolated_without_the_secret(void **state)
+TEST(test_node_is_isolated_without_the_secret)
 {
     struct nodes *s = *state;
     certificate_write_file(env_of(s, 2), "/secret", SECRET_B);
@@ -335,7 +337,7 @@ static void test_node_is_isolated_without_the_secret(void **state)
     assert_int_equal(intercept(s, context_with(s, &ca, "URI:flotilla://test/node/3")), 0);
 }
 
-static void test_plain_text_does_not_replace_tls_connection(void **state)
+TEST(test_plain_text_does_not_replace_tls_connection)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_PREFER, SECRET);
@@ -347,7 +349,7 @@ static void test_plain_text_does_not_replace_tls_connection(void **state)
     assert_all_up(s);
 }
 
-static void test_rejected_hello_reveals_nothing_in_open_cluster(void **state)
+TEST(test_rejected_hello_reveals_nothing_in_open_cluster)
 {
     struct nodes *s = *state;
     const struct slice requests[] = {hello_to_node_1("guess", 3, 7), hello_to_node_1("test", 3, 7),
@@ -379,17 +381,17 @@ static void assert_protocols_are_rejected(struct nodes *s, uint32_t min, uint32_
     flotilla__peer_hello_response__free_unpacked(r, NULL);
 }
 
-static void test_peer_with_a_later_protocol_is_rejected(void **state)
+TEST(test_peer_with_a_later_protocol_is_rejected)
 {
     assert_protocols_are_rejected(*state, 3, 9, "supports peer protocols 3 to 9, and node 1 only 2");
 }
 
-static void test_peer_of_the_first_release_candidate_is_rejected(void **state)
+TEST(test_peer_of_the_first_release_candidate_is_rejected)
 {
     assert_protocols_are_rejected(*state, 1, 1, "supports peer protocols 1 to 1, and node 1 only 2");
 }
 
-static void test_hello_without_magic_number_is_rejected(void **state)
+TEST(test_hello_without_magic_number_is_rejected)
 {
     struct nodes *s = *state;
     struct slice hello = hello_to_node_1("test", 3, rpc_session(s->node[3].rpc));
@@ -398,7 +400,7 @@ static void test_hello_without_magic_number_is_rejected(void **state)
     assert_int_equal(count_log_lines(s, FRAME_MAGIC_MISSING), 1);
 }
 
-static void test_second_hello_closes_connection_after_rejection(void **state)
+TEST(test_second_hello_closes_connection_after_rejection)
 {
     struct nodes *s = *state;
     struct attacker *a = attack(s, NULL, hello_to_node_1("guess", 3, 7));
@@ -410,7 +412,7 @@ static void test_second_hello_closes_connection_after_rejection(void **state)
     assert_int_equal(a->received_size, size);
 }
 
-static void test_other_hosts_neither_evict_peer_handshake_nor_flood_log(void **state)
+TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, SECRET);
@@ -481,7 +483,7 @@ static void send_secret(struct nodes *s)
     run_ms(s, 100);
 }
 
-static void test_relay_can_neither_read_nor_alter_frames_with_tls(void **state)
+TEST(test_relay_can_neither_read_nor_alter_frames_with_tls)
 {
     struct nodes *s = *state;
     const unsigned kinds[] = {0, SECRET, CERTIFICATES}; /* Plain text is the control. */
@@ -498,7 +500,7 @@ static void test_relay_can_neither_read_nor_alter_frames_with_tls(void **state)
 
 /* A relay can pass a tunnel to a process of its own. Here that process has the id and the session of node 2,
  * but, like the relay, only the certificate of node 3. */
-static void test_relay_cannot_pose_as_an_end_of_a_tunnel(void **state)
+TEST(test_relay_cannot_pose_as_an_end_of_a_tunnel)
 {
     struct nodes *s = *state;
     start_relaying(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -514,7 +516,7 @@ static void test_relay_cannot_pose_as_an_end_of_a_tunnel(void **state)
     assert_true(count_log_lines(s, "cannot secure the link to a peer") > 0);
 }
 
-static void test_relayed_link_renews_its_credentials_and_returns(void **state)
+TEST(test_relayed_link_renews_its_credentials_and_returns)
 {
     struct nodes *s = *state;
     start_relaying(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -566,7 +568,7 @@ static void reload_all(struct nodes *s, const char *path, const char *text)
     }
 }
 
-static void test_links_stay_available_while_secret_is_rotated(void **state)
+TEST(test_links_stay_available_while_secret_is_rotated)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, SECRET);
@@ -575,7 +577,7 @@ static void test_links_stay_available_while_secret_is_rotated(void **state)
     reload_all(s, "/secret", SECRET_B);
 }
 
-static void test_links_stay_available_while_ca_is_rotated(void **state)
+TEST(test_links_stay_available_while_ca_is_rotated)
 {
     struct nodes *s = *state;
     char both[2 * sizeof ca.pem];
@@ -590,7 +592,7 @@ static void test_links_stay_available_while_ca_is_rotated(void **state)
     reload_all(s, "/ca", other_ca.pem);
 }
 
-static void test_links_are_up_at_each_step_from_secret_to_certificates(void **state)
+TEST(test_links_are_up_at_each_step_from_secret_to_certificates)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, SECRET);
@@ -601,7 +603,7 @@ static void test_links_are_up_at_each_step_from_secret_to_certificates(void **st
     }
 }
 
-static void test_certificates_are_still_checked_if_node_also_has_secret(void **state)
+TEST(test_certificates_are_still_checked_if_node_also_has_secret)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, SECRET | CERTIFICATES);
@@ -611,7 +613,7 @@ static void test_certificates_are_still_checked_if_node_also_has_secret(void **s
     assert_int_equal(intercept(s, context_with(s, &ca, "DNS:client")), 0);
 }
 
-static void test_open_connections_are_closed_when_their_secret_is_removed(void **state)
+TEST(test_open_connections_are_closed_when_their_secret_is_removed)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, SECRET);
@@ -622,7 +624,7 @@ static void test_open_connections_are_closed_when_their_secret_is_removed(void *
     assert_false(is_up(s, 1, 3) || is_up(s, 3, 1));
 }
 
-static void test_hello_is_rejected_if_credentials_changed_after_tls_handshake(void **state)
+TEST(test_hello_is_rejected_if_credentials_changed_after_tls_handshake)
 {
     struct nodes *s = *state;
     restart_all(s, PEER_SECURITY_REQUIRE, CERTIFICATES);
@@ -637,7 +639,7 @@ static void test_hello_is_rejected_if_credentials_changed_after_tls_handshake(vo
     assert_int_equal(a->received_size, 0);
 }
 
-static void test_connections_are_closed_when_peer_certificate_expires(void **state)
+TEST(test_connections_are_closed_when_peer_certificate_expires)
 {
     struct nodes *s = *state;
     write_certificate(s, 3, &ca, env_wall_ms(env_of(s, 1)) + 60000);
@@ -650,36 +652,9 @@ static void test_connections_are_closed_when_peer_certificate_expires(void **sta
     assert_all_up(s);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     certificate_create_authority(&ca, "ca");
     certificate_create_authority(&other_ca, "other");
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_link_is_up_only_if_modes_are_compatible),
-        TEST(test_mismatched_modes_are_explained_on_both_nodes),
-        TEST(test_killed_peer_is_reported_dead_immediately_with_tls),
-        TEST(test_hello_is_rejected_unless_certificate_names_its_node),
-        TEST(test_frames_are_not_parsed_with_client_certificate),
-        TEST(test_hello_is_not_sent_unless_certificate_names_the_peer),
-        TEST(test_node_is_isolated_without_the_secret),
-        TEST(test_plain_text_does_not_replace_tls_connection),
-        TEST(test_rejected_hello_reveals_nothing_in_open_cluster),
-        TEST(test_peer_with_a_later_protocol_is_rejected),
-        TEST(test_peer_of_the_first_release_candidate_is_rejected),
-        TEST(test_hello_without_magic_number_is_rejected),
-        TEST(test_second_hello_closes_connection_after_rejection),
-        TEST(test_other_hosts_neither_evict_peer_handshake_nor_flood_log),
-        TEST(test_relay_can_neither_read_nor_alter_frames_with_tls),
-        TEST(test_relay_cannot_pose_as_an_end_of_a_tunnel),
-        TEST(test_relayed_link_renews_its_credentials_and_returns),
-        TEST(test_links_stay_available_while_secret_is_rotated),
-        TEST(test_links_stay_available_while_ca_is_rotated),
-        TEST(test_links_are_up_at_each_step_from_secret_to_certificates),
-        TEST(test_certificates_are_still_checked_if_node_also_has_secret),
-        TEST(test_open_connections_are_closed_when_their_secret_is_removed),
-        TEST(test_hello_is_rejected_if_credentials_changed_after_tls_handshake),
-        TEST(test_connections_are_closed_when_peer_certificate_expires),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -2,9 +2,10 @@
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "schema/format.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "tests/runner/c_test.h"
 
 #define RECORD(name, fields) "{'type':'record','name':'" name "','fields':[" fields "]}"
 #define FIELD(name, type)    "{'name':'" name "','type':" type "}"
@@ -170,9 +171,8 @@ static const char *nest(int levels, const char *before, const char *core, const 
     return text;
 }
 
-static void test_invalid_schema_is_rejected_with_its_path(void **state)
+TEST(test_invalid_schema_is_rejected_with_its_path)
 {
-    (void)state;
     assert_invalid(parse("{"), "$", "invalid JSON");
     assert_invalid(parse(ORDER("'other.Imported'")), "$.lines[*].n", "unknown");
     assert_invalid(parse(ORDER("'long','default':'1'")), "$.lines[*].n", "default");
@@ -189,9 +189,8 @@ static void test_invalid_schema_is_rejected_with_its_path(void **state)
     assert_invalid(parse(FIXED("-1")), "$", "size");
 }
 
-static void test_stored_text_ignores_layout_and_keeps_attributes(void **state)
+TEST(test_stored_text_ignores_layout_and_keeps_attributes)
 {
-    (void)state;
     const char *stored = "{'type':'record','name':'R','namespace':'a','fields':[{'name':'f','type':['double',"
                          "'R'],'default':0.1,'doc':'d'}]}";
     assert_prints(stored, stored);
@@ -202,9 +201,8 @@ static void test_stored_text_ignores_layout_and_keeps_attributes(void **state)
     assert_prints(ARRAY("'other.Imported'"), ARRAY("'other.Imported'"));
 }
 
-static void test_values_convert_in_both_directions(void **state)
+TEST(test_values_convert_in_both_directions)
 {
-    (void)state;
     assert_converts("'long'", "-9223372036854775808", DATA("\xff\xff\xff\xff\xff\xff\xff\xff\xff\1"));
     assert_converts("'float'", "0.1", DATA("\xcd\xcc\xcc\x3d"));
     assert_converts("'float'", "3.4028235e38", DATA("\xff\xff\x7f\x7f"));
@@ -220,9 +218,8 @@ static void test_values_convert_in_both_directions(void **state)
     assert_int_equal(decode(ARRAY("'int'"), DATA("\1\2\2\2\4\0"), "[1,2]"), 0);
 }
 
-static void test_union_takes_the_best_branch_unless_wrapped_or_default(void **state)
+TEST(test_union_takes_the_best_branch_unless_wrapped_or_default)
 {
-    (void)state;
     assert_converts("['long','string']", "'1'", DATA("\2\2\x31"));
     assert_int_equal(encode("['null','long']", "'-1'", DATA("\2\1")), 0);
     assert_converts("['float','long']", "1", DATA("\2\2"));
@@ -236,9 +233,8 @@ static void test_union_takes_the_best_branch_unless_wrapped_or_default(void **st
 }
 
 #define EVENT(name, more) RECORD(name, FIELD("id", "'int'") more)
-static void test_ambiguous_union_keeps_its_branch(void **state)
+TEST(test_ambiguous_union_keeps_its_branch)
 {
-    (void)state;
     const char *events = "['null'," EVENT("Created", "") "," EVENT("Deleted", "") "]";
     assert_converts(events, "{'Deleted':{'id':1}}", DATA("\4\2"));
     assert_converts(events, "null", DATA("\0"));
@@ -253,9 +249,8 @@ static void test_ambiguous_union_keeps_its_branch(void **state)
 }
 
 #define DECIMAL(precision, scale) "'logicalType':'decimal','precision':" #precision ",'scale':" #scale
-static void test_decimal_converts_exactly(void **state)
+TEST(test_decimal_converts_exactly)
 {
-    (void)state;
     const char *money = "[{'type':'bytes'," DECIMAL(6, 2) "}]",
                *wide = "{'type':'bytes'," DECIMAL(38, 18) "}";
     assert_converts(money, "'12.50'", DATA("\0\4\4\xe2"));
@@ -281,9 +276,8 @@ static void test_decimal_converts_exactly(void **state)
     assert_invalid(encode(wide, "1.000000000000000001", DATA("")), "$", "as a string");
 }
 
-static void test_invalid_payload_is_rejected_with_its_path(void **state)
+TEST(test_invalid_payload_is_rejected_with_its_path)
 {
-    (void)state;
     assert_invalid(decode(ORDER("'int'"), DATA("\4\0\2\x80"), ""), "$.lines[1].n", "ends early");
     assert_invalid(decode(MAP("'boolean'"), DATA("\2\2k\2\0"), ""), "$.k", "0 or 1");
     assert_invalid(decode("'int'", DATA("\x80\x80\x80\x80\x10"), ""), "$", "between");
@@ -298,9 +292,8 @@ static void test_invalid_payload_is_rejected_with_its_path(void **state)
     assert_invalid(decode(ARRAY("'int'"), DATA("\1\4\2\0"), ""), "$", "block");
 }
 
-static void test_invalid_json_is_rejected_with_its_path(void **state)
+TEST(test_invalid_json_is_rejected_with_its_path)
 {
-    (void)state;
     assert_invalid(encode(ORDER("'int'"), "{'lines':[null,{'n':'1'}]}", DATA("")), "$.lines[1].n",
                    "expected int");
     assert_invalid(encode(ORDER("'int'"), "{'lines':[{'L':{}}]}", DATA("")), "$.lines[0].n", "missing");
@@ -316,9 +309,8 @@ static void test_invalid_json_is_rejected_with_its_path(void **state)
     assert_invalid(encode("'bytes'", "'€'", DATA("")), "$", "base64");
 }
 
-static void test_comparison_names_the_field_and_the_rule(void **state)
+TEST(test_comparison_names_the_field_and_the_rule)
 {
-    (void)state;
     const char *two = RECORD("R", FIELD("a", "'int'") "," FIELD("b", "'int'"));
     assert_reports(ORDER("'long'"), ORDER("'int'"), "");
     assert_reports(ORDER("'int'"), ORDER("'long'"), "$.lines[*].n TYPE_MISMATCH;");
@@ -336,17 +328,15 @@ static void test_comparison_names_the_field_and_the_rule(void **state)
 
 /* B is compatible only while A is assumed to be. The field f hides A's failure, because x.A can read it. */
 #define CYCLE(type) RECORD("A", FIELD("b", RECORD("B", FIELD("a", ARRAY("'A'")))) "," FIELD("n", type))
-static void test_comparison_forgets_results_of_a_false_assumption(void **state)
+TEST(test_comparison_forgets_results_of_a_false_assumption)
 {
-    (void)state;
     assert_reports(
         RECORD("R", FIELD("f", "[" CYCLE("'int'") "," RECORD("x.A", "") "]") "," FIELD("g", "'B'")),
         RECORD("R", FIELD("f", CYCLE("'long'")) "," FIELD("g", "'B'")), "$.g.a[*].n TYPE_MISMATCH;");
 }
 
-static void test_recursion_ends_at_the_depth_limit(void **state)
+TEST(test_recursion_ends_at_the_depth_limit)
 {
-    (void)state;
     assert_int_equal(parse(nest(SCHEMA_DEPTH_MAX, "{'type':'array','items':", "'int'", "}")), 0);
     assert_limit(parse(nest(SCHEMA_DEPTH_MAX + 1, "{'type':'array','items':", "'int'", "}")), "deeper");
     assert_limit(parse(nest(10000, "[", "", "]")), "depth");
@@ -354,9 +344,8 @@ static void test_recursion_ends_at_the_depth_limit(void **state)
     assert_limit(decode(RECORD("R", FIELD("r", "'R'")), DATA(""), ""), "deeper");
 }
 
-static void test_exponential_work_ends_at_the_step_limit(void **state)
+TEST(test_exponential_work_ends_at_the_step_limit)
 {
-    (void)state;
     const char *before = "{'type':'record','name':'R%d','fields':[{'name':'a','type':";
     const char *doubling = nest(60, before, RECORD("R0", ""), "}," FIELD("b", "'R%d'") "]}");
     assert_reports(doubling, doubling, "");
@@ -369,9 +358,8 @@ static void test_exponential_work_ends_at_the_step_limit(void **state)
     assert_limit(encode(ambiguous, nest(60, "{'f':", "1", "}"), DATA("")), "too long");
 }
 
-static void test_sources_share_a_memory_limit(void **state)
+TEST(test_sources_share_a_memory_limit)
 {
-    (void)state;
     static char text[400000];
     char *at = stpcpy(text, " {\"type\":\"int\",\"x\":[");
     while (at < text + sizeof text - 10)
@@ -386,9 +374,8 @@ static void test_sources_share_a_memory_limit(void **state)
     assert_limit(schema_avro.compile(sources, 3, &schema, &work), "memory");
 }
 
-static void test_repeated_default_ends_at_the_output_limit(void **state)
+TEST(test_repeated_default_ends_at_the_output_limit)
 {
-    (void)state;
     char text[TEXT_SIZE];
     snprintf(text, sizeof text, ARRAY(RECORD("R", FIELD("f", "'string','default':'%16384s'"))), "");
     void *schema = compile(text);
@@ -400,9 +387,8 @@ static void test_repeated_default_ends_at_the_output_limit(void **state)
     schema_avro.destroy(schema);
 }
 
-static void test_flawed_schema_still_validates(void **state)
+TEST(test_flawed_schema_still_validates)
 {
-    (void)state;
     const char *flawed = RECORD("R", "{'name':'unit-price','type':'int','default':null}");
     void *schema;
     assert_int_equal(compile_leniently("'int'", flawed, &schema), 0);
@@ -412,26 +398,4 @@ static void test_flawed_schema_still_validates(void **state)
     schema_avro.destroy(schema);
     assert_int_equal(try_compile(flawed, RECORD("my-shop.Order", FIELD("r", "'R'")), &schema), 0);
     schema_avro.destroy(schema);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_flawed_schema_still_validates),
-        cmocka_unit_test(test_invalid_schema_is_rejected_with_its_path),
-        cmocka_unit_test(test_stored_text_ignores_layout_and_keeps_attributes),
-        cmocka_unit_test(test_values_convert_in_both_directions),
-        cmocka_unit_test(test_union_takes_the_best_branch_unless_wrapped_or_default),
-        cmocka_unit_test(test_ambiguous_union_keeps_its_branch),
-        cmocka_unit_test(test_decimal_converts_exactly),
-        cmocka_unit_test(test_invalid_payload_is_rejected_with_its_path),
-        cmocka_unit_test(test_invalid_json_is_rejected_with_its_path),
-        cmocka_unit_test(test_comparison_names_the_field_and_the_rule),
-        cmocka_unit_test(test_comparison_forgets_results_of_a_false_assumption),
-        cmocka_unit_test(test_recursion_ends_at_the_depth_limit),
-        cmocka_unit_test(test_exponential_work_ends_at_the_step_limit),
-        cmocka_unit_test(test_sources_share_a_memory_limit),
-        cmocka_unit_test(test_repeated_default_ends_at_the_output_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,11 +4,9 @@
 #include "schema/format.h"
 #include <glob.h>
 #include <jansson.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SUITE  "/usr/share/json-schema-test-suite"
 #define CLOSED "'additionalProperties':false"
@@ -102,9 +100,8 @@ static void expect_change(const char *before, const char *after, const char *bac
     schema_json.destroy(b);
 }
 
-static void test_error_names_field_in_pydantic_model(void **state)
+TEST(test_error_names_field_in_pydantic_model)
 {
-    (void)state;
     const char *order = "{'$defs':{'Line':{'type':'object','required':['n']," CLOSED
                         ",'properties':{'n':{'type':'integer','exclusiveMinimum':0}}}},"
                         "'properties':{'lines':{'anyOf':[{'type':'array','items':{'$ref':'#/$defs/"
@@ -118,9 +115,8 @@ static void test_error_names_field_in_pydantic_model(void **state)
     expect_values(order, "{}", "", "$");
 }
 
-static void test_later_keywords_and_references_apply(void **state)
+TEST(test_later_keywords_and_references_apply)
 {
-    (void)state;
     expect_values("{'prefixItems':[{'type':'null'}],'items':false}", "[null]", "[null,1]", "$[1]");
     expect_values("{'dependentRequired':{'a':['b']}}", "{'b':1}", "{'a':1}", "$.b");
     expect_values("{'dependentSchemas':{'a':{'maxProperties':1}}}", "{'a':1}", "{'a':1,'b':1}", "$");
@@ -129,9 +125,8 @@ static void test_later_keywords_and_references_apply(void **state)
     expect_values("{'$id':'http://example.com/a','$ref':'money.json'}", "2", "2.5", "$");
 }
 
-static void test_keywords_of_2020_apply(void **state)
+TEST(test_keywords_of_2020_apply)
 {
-    (void)state;
     const char *some = "{'contains':{'type':'null'},'minContains':2,'maxContains':3}";
     expect_values(some, "[null,1,null]", "[null,1]", "$");
     expect_values(some, "[null,null,null]", "[null,null,null,null]", "$");
@@ -145,9 +140,8 @@ static void test_keywords_of_2020_apply(void **state)
 }
 
 #define EXTENDING(members) "{'allOf':[{'properties':{" members "}}],'unevaluatedProperties':false}"
-static void test_unenforceable_schema_compiles_but_validates_nothing(void **state)
+TEST(test_unenforceable_schema_compiles_but_validates_nothing)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {EXTENDING(""), "$.unevaluatedProperties"},
         {"{'contains':{},'unevaluatedItems':false}", "$.unevaluatedItems"},
@@ -174,9 +168,8 @@ static void test_unenforceable_schema_compiles_but_validates_nothing(void **stat
     schema_json.destroy(narrow);
 }
 
-static void test_values_are_compared_exactly(void **state)
+TEST(test_values_are_compared_exactly)
 {
-    (void)state;
     expect_values("{'multipleOf':0.01}", "19.99", "19.991", "$");
     expect_values("{'multipleOf':2}", "'3'", "2.5", "$");
     expect_values("{'maxLength':2}", "'\\u00e9\\u0000'", "'a\\u0000b'", "$");
@@ -186,9 +179,8 @@ static void test_values_are_compared_exactly(void **state)
     expect_values("{'pattern':'^(?!b).$'}", "'\\u00e9'", "'a\\n'", "$");
 }
 
-static void test_bad_schema_is_rejected_by_name(void **state)
+TEST(test_bad_schema_is_rejected_by_name)
 {
-    (void)state;
     expect_rejected("{'$defs':{'a':{'minContains':-2}}}", ERR_INVALID_ARGUMENT, "$.$defs.a.minContains");
     expect_rejected("{'pattern':'('}", ERR_INVALID_ARGUMENT, "$.pattern");
     expect_rejected("{'$ref':'http://example.com/a'}", ERR_INVALID_ARGUMENT, "$.$ref");
@@ -198,9 +190,8 @@ static void test_bad_schema_is_rejected_by_name(void **state)
     expect_rejected("{'minItems':-1}", ERR_INVALID_ARGUMENT, "$.minItems");
 }
 
-static void test_output_loses_only_white_space(void **state)
+TEST(test_output_loses_only_white_space)
 {
-    (void)state;
     void *schema = compile("{ 'title': 'a \\' b',\n 'minimum': 0.1 }");
     struct bytes out = {0};
     schema_json.print(schema, &out);
@@ -212,9 +203,8 @@ static void test_output_loses_only_white_space(void **state)
     schema_json.destroy(schema);
 }
 
-static void test_exponential_references_end_within_limit(void **state)
+TEST(test_exponential_references_end_within_limit)
 {
-    (void)state;
     char text[5000], *at = stpcpy(text, "{'$ref':'#/$defs/0','$defs':{");
     for (int i = 0; i < 40; i++)
         at += sprintf(at, "'%d':{'allOf':[{'$ref':'#/$defs/%d'},{'$ref':'#/$defs/%d'}]},", i, i + 1, i + 1);
@@ -227,9 +217,8 @@ static void test_exponential_references_end_within_limit(void **state)
     schema_json.destroy(schema);
 }
 
-static void test_patterns_end_within_limit(void **state)
+TEST(test_patterns_end_within_limit)
 {
-    (void)state;
     static char text[50000];
     memset(text, 'a', sizeof text);
     text[0] = '"';
@@ -260,25 +249,22 @@ static int validate_repeated(const char *text, const char *start, const char *pa
     return status;
 }
 
-static void test_memory_of_parsed_payload_is_limited(void **state)
+TEST(test_memory_of_parsed_payload_is_limited)
 {
-    (void)state;
     assert_int_equal(validate_repeated("{}", "[", "{},", 600000, "1]"), ERR_TOO_LARGE);
     assert_non_null(strstr(work.problem.error.message, "memory"));
     assert_int_equal(validate_repeated("{}", "\"\\\"", "{},", 600000, "\""), 0);
 }
 
-static void test_repeated_group_matches_long_string(void **state)
+TEST(test_repeated_group_matches_long_string)
 {
-    (void)state;
     const char *schema = "{'pattern':'^(?!b)(a|b)*$'}";
     assert_int_equal(validate_repeated(schema, "\"", "ab", 100000, "\""), 0);
     assert_int_equal(validate_repeated(schema, "\"", "ab", 100000, "c\""), ERR_INVALID_ARGUMENT);
 }
 
-static void test_work_for_tagged_union_does_not_grow_with_its_branches(void **state)
+TEST(test_work_for_tagged_union_does_not_grow_with_its_branches)
 {
-    (void)state;
     static const char *const cases[][3] = {
         {"{'const':", "}", "299,"},
         {"{'properties':{'a':{'const':0},'k':{'const':", "}},'type':'object'}", "{\"k\":299},"}};
@@ -294,9 +280,8 @@ static void test_work_for_tagged_union_does_not_grow_with_its_branches(void **st
 #define TAGGED(tag, type) "{'properties':{'k':{'const':" tag "},'v':{'type':'" type "'}}}"
 #define BRANCHES                                                                                             \
     TAGGED("1", "null") "," TAGGED("2", "string") "," TAGGED("3", "number") "," TAGGED("3", "integer")
-static void test_tag_selects_every_branch_that_can_match(void **state)
+TEST(test_tag_selects_every_branch_that_can_match)
 {
-    (void)state;
     expect_values("{'oneOf':[" BRANCHES "]}", "{'k':2.0,'v':''}", "{'k':2,'v':1}", "$.v");
     expect_values("{'oneOf':[" BRANCHES "]}", "{'k':3,'v':0.5}", "{'k':3,'v':1}", "$");
     expect_values("{'anyOf':[" BRANCHES "]}", "{'k':3,'v':1}", "{'k':4}", "$");
@@ -304,9 +289,8 @@ static void test_tag_selects_every_branch_that_can_match(void **state)
     expect_values("{'oneOf':[" BRANCHES ",true]}", "{'k':4}", "{'k':1}", "$");
 }
 
-static void test_depth_is_limited(void **state)
+TEST(test_depth_is_limited)
 {
-    (void)state;
     for (size_t depth = SCHEMA_DEPTH_MAX; depth <= SCHEMA_DEPTH_MAX + 1; depth++) {
         char text[3 * SCHEMA_DEPTH_MAX] = "";
         memset(text, '[', depth);
@@ -318,9 +302,8 @@ static void test_depth_is_limited(void **state)
     }
 }
 
-static void test_objects_follow_their_content_model(void **state)
+TEST(test_objects_follow_their_content_model)
 {
-    (void)state;
     expect_change("{}", "{'properties':{'a':{'type':'null'},'b':{}}}",
                   "$.a PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "");
     expect_change("{'properties':{'a':{}}," CLOSED "}", "{" CLOSED "}",
@@ -338,9 +321,8 @@ static void test_objects_follow_their_content_model(void **state)
                   "$.a DEPENDENCY_ARRAY_EXTENDED", "");
 }
 
-static void test_constraints_may_only_widen(void **state)
+TEST(test_constraints_may_only_widen)
 {
-    (void)state;
     expect_change("{'type':'number'}", "{'type':'integer'}", "$ TYPE_NARROWED", "");
     expect_change("{'type':'null'}", "{'type':'string'}", "$ TYPE_CHANGED", "$ TYPE_CHANGED");
     expect_change("{'enum':[1,2]}", "{'const':1.0}", "$ ENUM_ARRAY_NARROWED", "");
@@ -353,9 +335,8 @@ static void test_constraints_may_only_widen(void **state)
                   "$[1] ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL", "");
 }
 
-static void test_combinators_and_recursion_are_compared(void **state)
+TEST(test_combinators_and_recursion_are_compared)
 {
-    (void)state;
     const char *either = "{'oneOf':[{'type':'null'},{'type':'string'}]}";
     expect_change(either, "{'type':['string','null']}", "", "");
     expect_change(either, "{'oneOf':[{'type':'string'}]}", "$ SUM_TYPE_NARROWED", "");
@@ -402,9 +383,8 @@ static size_t run_group(json_t *group, const char *file, struct schema_source *s
     return json_array_size(cases);
 }
 
-static void test_official_suite_passes(void **state)
+TEST(test_official_suite_passes)
 {
-    (void)state;
     glob_t files;
     if (glob(SUITE "/tests/draft[467]/*.json", 0, NULL, &files) != 0)
         skip();
@@ -433,29 +413,4 @@ static void test_official_suite_passes(void **state)
     for (size_t i = 0; i < REMOTES; i++)
         free(texts[i]);
     globfree(&files);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_error_names_field_in_pydantic_model),
-        cmocka_unit_test(test_later_keywords_and_references_apply),
-        cmocka_unit_test(test_keywords_of_2020_apply),
-        cmocka_unit_test(test_unenforceable_schema_compiles_but_validates_nothing),
-        cmocka_unit_test(test_values_are_compared_exactly),
-        cmocka_unit_test(test_bad_schema_is_rejected_by_name),
-        cmocka_unit_test(test_output_loses_only_white_space),
-        cmocka_unit_test(test_exponential_references_end_within_limit),
-        cmocka_unit_test(test_patterns_end_within_limit),
-        cmocka_unit_test(test_memory_of_parsed_payload_is_limited),
-        cmocka_unit_test(test_repeated_group_matches_long_string),
-        cmocka_unit_test(test_work_for_tagged_union_does_not_grow_with_its_branches),
-        cmocka_unit_test(test_tag_selects_every_branch_that_can_match),
-        cmocka_unit_test(test_depth_is_limited),
-        cmocka_unit_test(test_objects_follow_their_content_model),
-        cmocka_unit_test(test_constraints_may_only_widen),
-        cmocka_unit_test(test_combinators_and_recursion_are_compared),
-        cmocka_unit_test(test_official_suite_passes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,10 @@
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "schema/format.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define COUNT(array)      (sizeof(array) / sizeof *(array))
 #define DATA(text)        text, sizeof text - 1
@@ -87,18 +85,16 @@ static void assert_prints(const char *source, const char *expected)
     bytes_close(&serialized);
 }
 
-static void test_text_and_descriptor_print_the_same(void **state)
+TEST(test_text_and_descriptor_print_the_same)
 {
-    (void)state;
     const char *expected = "syntax = \"proto3\";\n\nmessage M {\n  optional .M a_b = 1;\n}\n";
     assert_prints(M3("/* comment */ optional  M a_b=1;"), expected);
     /* protoc's descriptor also has a file name and JSON names. */
     assert_prints("CgdtLnByb3RvIiUKAU0SGAoDYV9iGAEgASgLMgIuTUgAUgJhQogBAUIGCgRfYV9iYgZwcm90bzM=", expected);
 }
 
-static void test_printing_keeps_every_declaration(void **state)
+TEST(test_printing_keeps_every_declaration)
 {
-    (void)state;
     const char *text = "syntax = \"proto2\";\n"
                        "package io.confluent.shop;\n"
                        "import public \"confluent/meta.proto\";\n"
@@ -115,9 +111,8 @@ static void test_printing_keeps_every_declaration(void **state)
     assert_prints(text, text);
 }
 
-static void test_undefined_options_are_kept(void **state)
+TEST(test_undefined_options_are_kept)
 {
-    (void)state;
     const char *text = "syntax = \"proto3\";\n"
                        "import \"confluent/meta.proto\";\n"
                        "option (acme.team).name = \"a\\\"b\";\n"
@@ -131,9 +126,8 @@ static void test_undefined_options_are_kept(void **state)
                   "syntax = \"proto3\";\n\nmessage M {\n  option deprecated = true;\n  option (a) = 1;\n}\n");
 }
 
-static void test_message_indexes_count_map_entries(void **state)
+TEST(test_message_indexes_count_map_entries)
 {
-    (void)state;
     void *schema =
         compile(NULL, P3 "package p; message A {}" M2("map<int32, M> m = 1; message N { bool b = 1; }"));
     assert_int_equal(format->to_json(schema, DATA("\4\2\2\x08\1"), &out, fresh()), 0);
@@ -146,9 +140,8 @@ static void test_message_indexes_count_map_entries(void **state)
     format->destroy(schema);
 }
 
-static void test_bytes_accept_both_alphabets_with_or_without_padding(void **state)
+TEST(test_bytes_accept_both_alphabets_with_or_without_padding)
 {
-    (void)state;
     static const char *const valid[] = {"{'b':'+/8='}", "{'b':'-_8'}", "{'b':'+/ 8\\n='}"};
     static const char *const invalid[] = {"{'b':'A'}", "{'b':'AQ='}", "{'b':'AQ==AQ=='}", "{'b':'A*=='}"};
     void *schema = compile(NULL, M3("bytes b = 1;"));
@@ -165,9 +158,8 @@ static void test_bytes_accept_both_alphabets_with_or_without_padding(void **stat
     format->destroy(schema);
 }
 
-static void test_bad_schemas_are_rejected_with_reason(void **state)
+TEST(test_bad_schemas_are_rejected_with_reason)
 {
-    (void)state;
     static const struct {
         const char *text;
         int code;
@@ -191,9 +183,8 @@ static void test_bad_schemas_are_rejected_with_reason(void **state)
     }
 }
 
-static void test_hostile_schemas_end_at_a_limit(void **state)
+TEST(test_hostile_schemas_end_at_a_limit)
 {
-    (void)state;
     static const struct {
         const char *head, *repeated, *tail, *words;
     } cases[] = {
@@ -237,9 +228,8 @@ static void assert_verdict(void *reader, void *writer, const char *expected)
     format->destroy(writer);
 }
 
-static void test_comparison_names_rule_and_field(void **state)
+TEST(test_comparison_names_rule_and_field)
 {
-    (void)state;
     static const struct {
         const char *reader, *writer, *verdict;
     } cases[] = {
@@ -273,17 +263,15 @@ static void test_comparison_names_rule_and_field(void **state)
         assert_verdict(compile(NULL, cases[i].reader), compile(NULL, cases[i].writer), cases[i].verdict);
 }
 
-static void test_referenced_type_is_compared_once(void **state)
+TEST(test_referenced_type_is_compared_once)
 {
-    (void)state;
     const char *text = P3 "import 'r.proto'; message Top { M x = 1; M y = 2; }";
     assert_verdict(compile(M3("float a = 1;"), text), compile(M3("double a = 1;"), text),
                    "FIELD_SCALAR_KIND_CHANGED $.M.a");
 }
 
-static void test_payloads_convert_to_and_from_json(void **state)
+TEST(test_payloads_convert_to_and_from_json)
 {
-    (void)state;
     enum { TO = 1, FROM = 2, BOTH = TO | FROM };
     static const struct {
         int ways;
@@ -332,9 +320,8 @@ static void test_payloads_convert_to_and_from_json(void **state)
     }
 }
 
-static void test_invalid_payloads_are_rejected_with_path(void **state)
+TEST(test_invalid_payloads_are_rejected_with_path)
 {
-    (void)state;
     static const struct {
         const char *schema, *path, *words, *payload;
         size_t size;
@@ -361,9 +348,8 @@ static void test_invalid_payloads_are_rejected_with_path(void **state)
     }
 }
 
-static void test_invalid_json_is_rejected_with_path(void **state)
+TEST(test_invalid_json_is_rejected_with_path)
 {
-    (void)state;
     static const struct {
         const char *schema, *json, *path, *words;
     } cases[] = {
@@ -391,9 +377,8 @@ static void test_invalid_json_is_rejected_with_path(void **state)
     }
 }
 
-static void test_payloads_end_at_depth_and_step_limits(void **state)
+TEST(test_payloads_end_at_depth_and_step_limits)
 {
-    (void)state;
     void *schema = compile(NULL, TREE);
     struct bytes payload = {0};
     for (int depth = SCHEMA_DEPTH_MAX; depth <= SCHEMA_DEPTH_MAX + 1; depth++) {
@@ -411,24 +396,9 @@ static void test_payloads_end_at_depth_and_step_limits(void **state)
     format->destroy(schema);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_text_and_descriptor_print_the_same),
-        cmocka_unit_test(test_printing_keeps_every_declaration),
-        cmocka_unit_test(test_undefined_options_are_kept),
-        cmocka_unit_test(test_message_indexes_count_map_entries),
-        cmocka_unit_test(test_bytes_accept_both_alphabets_with_or_without_padding),
-        cmocka_unit_test(test_bad_schemas_are_rejected_with_reason),
-        cmocka_unit_test(test_hostile_schemas_end_at_a_limit),
-        cmocka_unit_test(test_comparison_names_rule_and_field),
-        cmocka_unit_test(test_referenced_type_is_compared_once),
-        cmocka_unit_test(test_payloads_convert_to_and_from_json),
-        cmocka_unit_test(test_invalid_payloads_are_rejected_with_path),
-        cmocka_unit_test(test_invalid_json_is_rejected_with_path),
-        cmocka_unit_test(test_payloads_end_at_depth_and_step_limits),
-    };
-    int failures = cmocka_run_group_tests(tests, NULL, NULL);
+    int failures = test_main(argc, argv);
     bytes_close(&out);
     return failures;
 }

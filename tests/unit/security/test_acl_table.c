@@ -3,11 +3,9 @@
 #include "node/security/acl_table.h"
 #include "node/security/names.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -22,6 +20,8 @@ static int tear_down(void **state)
     acl_table_destroy(*state);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static struct acl topic_rule(enum acl_permission permission, enum acl_operation operation,
                              enum acl_pattern pattern, const char *name)
@@ -50,7 +50,7 @@ static void count_rule(void *data, const struct acl *rule)
 /* ---- examples ---- */
 
 /* Lesson: a resource without any rule must not be open to everyone. */
-static void test_request_is_denied_without_matching_rule(void **state)
+TEST(test_request_is_denied_without_matching_rule)
 {
     struct acl_table *t = *state;
     assert_false(allows(t, ACL_READ, "orders"));
@@ -64,7 +64,7 @@ static void test_request_is_denied_without_matching_rule(void **state)
 
 /* Lesson: a deny rule on a short prefix must be found although other prefixes sort between it and the name.
  */
-static void test_deny_on_short_prefix_overrides_allow_on_longer_one(void **state)
+TEST(test_deny_on_short_prefix_overrides_allow_on_longer_one)
 {
     struct acl_table *t = *state;
     add(t, topic_rule(ACL_DENY, ACL_READ, ACL_PREFIXED, "pay"));
@@ -78,7 +78,7 @@ static void test_deny_on_short_prefix_overrides_allow_on_longer_one(void **state
     assert_true(allows(t, ACL_WRITE, "payments.eu-2"));
 }
 
-static void test_describe_is_implied_by_allow_but_not_by_deny(void **state)
+TEST(test_describe_is_implied_by_allow_but_not_by_deny)
 {
     struct acl_table *t = *state;
     add(t, topic_rule(ACL_ALLOW, ACL_WRITE, ACL_LITERAL, "*"));
@@ -87,7 +87,7 @@ static void test_describe_is_implied_by_allow_but_not_by_deny(void **state)
     assert_false(allows(t, ACL_DESCRIBE_CONFIGS, "orders"));
 }
 
-static void test_spellings_of_one_address_are_one_rule(void **state)
+TEST(test_spellings_of_one_address_are_one_rule)
 {
     struct acl_table *t = *state;
     struct acl rule = topic_rule(ACL_ALLOW, ACL_READ, ACL_LITERAL, "orders");
@@ -108,7 +108,7 @@ static void test_spellings_of_one_address_are_one_rule(void **state)
     assert_true(allows(t, ACL_READ, "orders"));
 }
 
-static void test_match_filter_selects_the_rule_for_the_default_vhost(void **state)
+TEST(test_match_filter_selects_the_rule_for_the_default_vhost)
 {
     struct acl rule = {ACL_QUEUE, ACL_PREFIXED, ACL_DEFAULT_VHOST_PREFIX, "User:a", "*", ACL_READ, ACL_ALLOW};
     size_t in_default = 0, in_other = 0;
@@ -122,9 +122,8 @@ static void test_match_filter_selects_the_rule_for_the_default_vhost(void **stat
     assert_int_equal(in_other, 0);
 }
 
-static void test_rule_that_could_never_match_is_invalid(void **state)
+TEST_WITH(test_rule_that_could_never_match_is_invalid, NULL, NULL)
 {
-    (void)state;
     static const struct acl rules[] = {
         {ACL_RESOURCE_ANY, ACL_LITERAL, "t", "User:a", "*", ACL_READ, ACL_DENY},
         {99, ACL_LITERAL, "t", "User:a", "*", ACL_READ, ACL_DENY},
@@ -144,9 +143,8 @@ static void test_rule_that_could_never_match_is_invalid(void **state)
         assert_non_null(acl_check(&rules[i]));
 }
 
-static void test_user_name_must_be_printable_utf8_and_not_reserved(void **state)
+TEST_WITH(test_user_name_must_be_printable_utf8_and_not_reserved, NULL, NULL)
 {
-    (void)state;
     static const char *const valid[] = {"a", "CN=a b,O=c", "j\xc3\xbcrgen", "\xe6\x97\xa5",
                                         "\xf0\x9f\x9a\xa2"};
     static const char *const invalid[] = {"",         "*",        "ANONYMOUS",    "a\nb",
@@ -309,9 +307,8 @@ static void compare_filter(const struct acl_table *t, const struct model *m, str
     assert_int_equal(selected, expected);
 }
 
-static void test_table_agrees_with_model_for_random_rules(void **state)
+TEST_WITH(test_table_agrees_with_model_for_random_rules, NULL, NULL)
 {
-    (void)state;
     struct prng p;
     prng_init(&p, unit_seed());
     for (unsigned table = 0; table < TABLES; table++) {
@@ -325,21 +322,4 @@ static void test_table_agrees_with_model_for_random_rules(void **state)
         }
         acl_table_destroy(t);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_request_is_denied_without_matching_rule),
-        TEST(test_deny_on_short_prefix_overrides_allow_on_longer_one),
-        TEST(test_describe_is_implied_by_allow_but_not_by_deny),
-        TEST(test_spellings_of_one_address_are_one_rule),
-        TEST(test_match_filter_selects_the_rule_for_the_default_vhost),
-        cmocka_unit_test(test_rule_that_could_never_match_is_invalid),
-        cmocka_unit_test(test_user_name_must_be_printable_utf8_and_not_reserved),
-        cmocka_unit_test(test_table_agrees_with_model_for_random_rules),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

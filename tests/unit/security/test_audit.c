@@ -122,6 +122,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* Adds a line to `lines`, except for starts and stops. A line that is not JSON is stored as null. */
 static void add_line(struct fixture *f, const void *text, size_t size)
 {
@@ -190,7 +192,7 @@ static size_t count_events(const struct fixture *f, const char *event, const cha
     return count;
 }
 
-static void test_hostile_names_cannot_forge_a_line(void **state)
+TEST(test_hostile_names_cannot_forge_a_line)
 {
     struct fixture *f = *state;
     const char *injection = "x\"}\n{\"event\":\"change\"\x1b[2J";
@@ -300,9 +302,8 @@ static bool others_survive(const struct flood *flood, const struct small_limit *
     return others == 0;
 }
 
-static void test_flood_leaves_room_for_others_and_is_counted(void **state)
+TEST_WITH(test_flood_leaves_room_for_others_and_is_counted, NULL, NULL)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(small_limits) / sizeof(small_limits[0]); i++) {
         for (size_t k = 0; k < sizeof(floods) / sizeof(floods[0]); k++)
             if (!others_survive(&floods[k], &small_limits[i], SABOTAGE_NONE))
@@ -312,7 +313,7 @@ static void test_flood_leaves_room_for_others_and_is_counted(void **state)
     }
 }
 
-static void test_sources_of_one_account_leave_room_for_others(void **state)
+TEST(test_sources_of_one_account_leave_room_for_others)
 {
     struct fixture *f = *state;
     limit_override(sim_host_env(f->host), LIMIT_AUDIT_SOURCES, 64);
@@ -325,7 +326,7 @@ static void test_sources_of_one_account_leave_room_for_others(void **state)
     assert_int_equal(count_events(f, "dropped", "operation", "read"), 1);
 }
 
-static void test_lasting_flood_does_not_rotate_the_events_of_others_away(void **state)
+TEST(test_lasting_flood_does_not_rotate_the_events_of_others_away)
 {
     struct fixture *f = *state;
     f->config.security.audit_log_bytes = 64 * 1024;
@@ -361,7 +362,7 @@ static void expect_message(const char *pattern)
     regfree(&regex);
 }
 
-static void test_syslog_messages_have_the_selected_format_and_a_limited_size(void **state)
+TEST(test_syslog_messages_have_the_selected_format_and_a_limited_size)
 {
     struct fixture *f = *state;
     char wide[2000] = "";
@@ -377,7 +378,7 @@ static void test_syslog_messages_have_the_selected_format_and_a_limited_size(voi
     expect_message("^<85>1 [0-9-]{10}T[0-9:.]{12}Z - flotillad-audit - - - [{].*\"admin\"[}]$");
 }
 
-static void test_stuck_syslog_delays_no_other_destination_and_gets_each_event_once(void **state)
+TEST(test_stuck_syslog_delays_no_other_destination_and_gets_each_event_once)
 {
     struct fixture *f = *state;
     daemon_socket.room = 700;
@@ -393,7 +394,7 @@ static void test_stuck_syslog_delays_no_other_destination_and_gets_each_event_on
             strstr(json_string_value(json_array_get(daemon_socket.messages, 1 + i)), field(f, i, "id")));
 }
 
-static void test_standby_keeps_a_limited_buffer_and_reports_the_rest(void **state)
+TEST(test_standby_keeps_a_limited_buffer_and_reports_the_rest)
 {
     struct fixture *f = *state;
     reopen(f, 1 << AUDIT_TO_TOPIC);
@@ -414,7 +415,7 @@ static void test_standby_keeps_a_limited_buffer_and_reports_the_rest(void **stat
     assert_int_equal(json_array_size(f->lines), written + 1 + 2); /* The reports have not piled up. */
 }
 
-static void test_restart_keeps_unwritten_events_and_their_batch(void **state)
+TEST(test_restart_keeps_unwritten_events_and_their_batch)
 {
     struct fixture *f = *state;
     reopen(f, 1 << AUDIT_TO_TOPIC);
@@ -438,7 +439,7 @@ static void test_restart_keeps_unwritten_events_and_their_batch(void **state)
     assert_string_equal(field(f, 1, "user"), "mallory");
 }
 
-static void test_restart_reports_a_saved_event_that_is_corrupt(void **state)
+TEST(test_restart_reports_a_saved_event_that_is_corrupt)
 {
     struct fixture *f = *state;
     reopen(f, 1 << AUDIT_TO_TOPIC);
@@ -452,7 +453,7 @@ static void test_restart_reports_a_saved_event_that_is_corrupt(void **state)
 
 /* ---- the file ---- */
 
-static void test_events_are_written_once_after_a_disk_error(void **state)
+TEST(test_events_are_written_once_after_a_disk_error)
 {
     struct fixture *f = *state;
     sim_disk_fail_writes(f->host, 1000000);
@@ -465,7 +466,7 @@ static void test_events_are_written_once_after_a_disk_error(void **state)
     assert_string_equal(field(f, 1, "user"), "mallory");
 }
 
-static void test_event_survives_close_and_a_partial_last_line(void **state)
+TEST(test_event_survives_close_and_a_partial_last_line)
 {
     struct fixture *f = *state;
     audit_record(f->audit, &denial);
@@ -478,7 +479,7 @@ static void test_event_survives_close_and_a_partial_last_line(void **state)
     assert_string_equal(field(f, 1, "user"), "admin");
 }
 
-static void test_rotation_keeps_four_files(void **state)
+TEST(test_rotation_keeps_four_files)
 {
     struct fixture *f = *state;
     close_log(f);
@@ -496,7 +497,7 @@ static void test_rotation_keeps_four_files(void **state)
     assert_int_equal(read_lines(f, "/audit.5"), 0);
 }
 
-static void test_start_fails_if_the_file_cannot_be_created(void **state)
+TEST(test_start_fails_if_the_file_cannot_be_created)
 {
     struct fixture *f = *state;
     close_log(f);
@@ -510,7 +511,7 @@ static void on_other_closed(void *data)
     (void)data;
 }
 
-static void test_cores_of_a_host_share_the_file(void **state)
+TEST(test_cores_of_a_host_share_the_file)
 {
     struct fixture *f = *state;
     struct metrics metrics;
@@ -534,26 +535,4 @@ static void test_cores_of_a_host_share_the_file(void **state)
     close_log(f);
     metrics_close(&metrics);
     audit_file_destroy(shared.audit);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_hostile_names_cannot_forge_a_line),
-        cmocka_unit_test(test_flood_leaves_room_for_others_and_is_counted),
-        TEST(test_sources_of_one_account_leave_room_for_others),
-        TEST(test_lasting_flood_does_not_rotate_the_events_of_others_away),
-        TEST(test_syslog_messages_have_the_selected_format_and_a_limited_size),
-        TEST(test_stuck_syslog_delays_no_other_destination_and_gets_each_event_once),
-        TEST(test_standby_keeps_a_limited_buffer_and_reports_the_rest),
-        TEST(test_restart_keeps_unwritten_events_and_their_batch),
-        TEST(test_restart_reports_a_saved_event_that_is_corrupt),
-        TEST(test_events_are_written_once_after_a_disk_error),
-        TEST(test_event_survives_close_and_a_partial_last_line),
-        TEST(test_rotation_keeps_four_files),
-        TEST(test_start_fails_if_the_file_cannot_be_created),
-        TEST(test_cores_of_a_host_share_the_file),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,9 +18,8 @@ static struct jwk_set *keys;
 static char token[ISSUER_TEXT_SIZE], key_set[ISSUER_TEXT_SIZE];
 static struct jwt_result result;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     ec = issuer_key("ec", 0);
     rsa = issuer_key("rsa", 2048);
     issuer_key_set(key_set, ec, rsa, NULL);
@@ -28,14 +27,15 @@ static int set_up(void **state)
     return jwk_set_count(keys) != 2;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     jwk_set_destroy(keys);
     cjose_jwk_release(ec);
     cjose_jwk_release(rsa);
     return 0;
 }
+
+GROUP_FIXTURE(set_up, tear_down);
 
 static int validate(const char *text)
 {
@@ -50,9 +50,8 @@ static void assert_rejected(const char *text, const char *reason)
         fail_msg("expected \"%s\" in \"%s\"", reason, result.reason);
 }
 
-static void test_token_is_accepted_with_each_kind_of_key(void **state)
+TEST(test_token_is_accepted_with_each_kind_of_key)
 {
-    (void)state;
     assert_int_equal(validate(issuer_sign(token, ec, EC_HEADER, CLAIMS)), 0);
     assert_string_equal(result.user, "sso:alice");
     assert_int_equal(result.lifetime_ms, 60000);
@@ -61,16 +60,15 @@ static void test_token_is_accepted_with_each_kind_of_key(void **state)
     assert_int_equal(validate(issuer_sign(token, rsa, "{'alg':'RS384'}", CLAIMS)), 0);
 }
 
-static void test_token_is_accepted_with_audience_list_and_small_clock_skew(void **state)
+TEST(test_token_is_accepted_with_audience_list_and_small_clock_skew)
 {
-    (void)state;
     const char *claims =
         "{'iss':'https://issuer.test','aud':['x','flotilla'],'sub':'a','exp':1e300,'nbf':1059.5}";
     assert_int_equal(validate(issuer_sign(token, ec, EC_HEADER, claims)), 0);
     assert_true(result.lifetime_ms < UINT64_MAX / 1000000);
 }
 
-static void test_token_is_rejected_with_wrong_claims(void **state)
+TEST(test_token_is_rejected_with_wrong_claims)
 {
     static const char *const cases[][2] = {
         {"{'aud':'flotilla','sub':'a','exp':1060}", "issuer"},
@@ -91,17 +89,15 @@ static void test_token_is_rejected_with_wrong_claims(void **state)
         {"[]", "malformed"},
     };
     char claims[512];
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_rejected(issuer_sign(token, ec, EC_HEADER, cases[i][0]), cases[i][1]);
     snprintf(claims, sizeof(claims), "{" SCOPE ",'exp':1060,'sub':'%0252d'}", 0);
     assert_rejected(issuer_sign(token, ec, EC_HEADER, claims), "too long");
 }
 
-static void test_token_is_rejected_without_the_issuers_signature(void **state)
+TEST(test_token_is_rejected_without_the_issuers_signature)
 {
     char good[ISSUER_TEXT_SIZE], header[1024], zeros[87] = {0};
-    (void)state;
     const char *signature = strrchr(issuer_sign(good, ec, EC_HEADER, CLAIMS), '.') + 1;
     assert_rejected(issuer_forge(token, EC_HEADER, "{" SCOPE ",'sub':'admin','exp':1060}", signature),
                     "signature");
@@ -120,9 +116,8 @@ static void test_token_is_rejected_without_the_issuers_signature(void **state)
     cjose_jwk_release(attacker);
 }
 
-static void test_token_is_rejected_if_algorithm_and_key_disagree(void **state)
+TEST(test_token_is_rejected_if_algorithm_and_key_disagree)
 {
-    (void)state;
     cjose_jwk_t *public_as_secret =
         cjose_jwk_create_oct_spec((const uint8_t *)key_set, strlen(key_set), NULL);
     assert_rejected(issuer_sign(token, public_as_secret, "{'alg':'HS256','kid':'rsa'}", CLAIMS),
@@ -133,18 +128,16 @@ static void test_token_is_rejected_if_algorithm_and_key_disagree(void **state)
     assert_rejected(issuer_sign(token, ec, "{'alg':'ES256','kid':'ec','crit':['b64']}", CLAIMS), "extension");
 }
 
-static void test_unknown_key_id_is_reported_separately(void **state)
+TEST(test_unknown_key_id_is_reported_separately)
 {
-    (void)state;
     assert_int_equal(validate(issuer_sign(token, ec, "{'alg':'ES256','kid':'new'}", CLAIMS)), ERR_NOT_FOUND);
     issuer_sign(token, ec, EC_HEADER, CLAIMS);
     assert_int_equal(jwt_validate(NULL, &policy, token, strlen(token), NOW_MS, &result), ERR_NOT_FOUND);
 }
 
-static void test_key_set_skips_unsuitable_keys(void **state)
+TEST(test_key_set_skips_unsuitable_keys)
 {
     char text[ISSUER_TEXT_SIZE];
-    (void)state;
     cjose_jwk_t *weak = issuer_key("weak", 1024), *symmetric = cjose_jwk_create_oct_random(256, NULL);
     issuer_key_set(text, weak, symmetric, ec, NULL);
     struct jwk_set *set = jwk_set_parse(text, strlen(text));
@@ -156,7 +149,7 @@ static void test_key_set_skips_unsuitable_keys(void **state)
     cjose_jwk_release(symmetric);
 }
 
-static void test_unverified_address_names_no_user_in_any_kind_of_token(void **state)
+TEST(test_unverified_address_names_no_user_in_any_kind_of_token)
 {
     static const struct {
         const char *user_claim, *members;
@@ -176,7 +169,6 @@ static void test_unverified_address_names_no_user_in_any_kind_of_token(void **st
         {"phone_number", "'phone_number':'+1','phone_number_verified':false", false},
     };
     char claims[512];
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         snprintf(claims, sizeof(claims), "{" SCOPE ",'exp':1060,'nonce':'n',%s}", cases[i].members);
         issuer_sign(token, ec, EC_HEADER, claims);
@@ -206,7 +198,7 @@ static bool is_same_text(const void *data, const char *role)
     return strcmp(data, role) == 0;
 }
 
-static void test_roles_come_from_the_chosen_claim(void **state)
+TEST(test_roles_come_from_the_chosen_claim)
 {
     /* The claim, the prefix, the separator, the token's members, and the roles. */
     static const char *const cases[][5] = {
@@ -222,7 +214,6 @@ static void test_roles_come_from_the_chosen_claim(void **state)
         {"realm_access.roles", "", "", "'realm_access':{'roles':['a']}", "a"},
         {"https://a.test/x.roles", "", "", "'https://a.test/x':{'roles':'a'}", "a"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct jwt_roles_policy roles = {cases[i][0], cases[i][1], cases[i][2], {0}};
         assert_int_equal(read_roles(roles, cases[i][3]), 0);
@@ -237,20 +228,4 @@ static void test_roles_come_from_the_chosen_claim(void **state)
                      ERR_AUTHENTICATION_FAILED);
     assert_int_equal(read_roles((struct jwt_roles_policy){"g", "", ",", {0}}, "'g':{}"),
                      ERR_AUTHENTICATION_FAILED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_token_is_accepted_with_each_kind_of_key),
-        cmocka_unit_test(test_token_is_accepted_with_audience_list_and_small_clock_skew),
-        cmocka_unit_test(test_token_is_rejected_with_wrong_claims),
-        cmocka_unit_test(test_token_is_rejected_without_the_issuers_signature),
-        cmocka_unit_test(test_token_is_rejected_if_algorithm_and_key_disagree),
-        cmocka_unit_test(test_unknown_key_id_is_reported_separately),
-        cmocka_unit_test(test_key_set_skips_unsuitable_keys),
-        cmocka_unit_test(test_unverified_address_names_no_user_in_any_kind_of_token),
-        cmocka_unit_test(test_roles_come_from_the_chosen_claim),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -88,6 +88,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void use_for_listeners(struct fixture *f)
 {
     strcpy(f->config.security.tls_cert_file, "/cert");
@@ -227,7 +229,7 @@ static bool peer_connects(struct fixture *f, struct tls_options options)
 
 /* ---- start-up ---- */
 
-static void test_keyring_without_settings_has_no_contexts(void **state)
+TEST(test_keyring_without_settings_has_no_contexts)
 {
     struct fixture *f = *state;
     open_keyring(f);
@@ -236,7 +238,7 @@ static void test_keyring_without_settings_has_no_contexts(void **state)
     assert_null(keyring_listener_context(f->keyring, LISTENER_TLS));
 }
 
-static void test_unreadable_files_stop_start(void **state)
+TEST(test_unreadable_files_stop_start)
 {
     static const char *const files[][2] = {{"/cert", "tls-cert-file: can't use /cert"},
                                            {"/key", "tls-key-file: can't use /key"},
@@ -261,7 +263,7 @@ static void test_unreadable_files_stop_start(void **state)
     open_keyring(f);
 }
 
-static void test_unusable_keys_stop_start(void **state)
+TEST(test_unusable_keys_stop_start)
 {
     struct fixture *f = *state;
     char encrypted[1024] = "", passphrase[] = "passphrase";
@@ -284,7 +286,7 @@ static void test_unusable_keys_stop_start(void **state)
 }
 
 /* Lesson: a broker ignored a faulty TLS setting for its peers and ran without protection. */
-static void test_unusable_peer_certificates_stop_start(void **state)
+TEST(test_unusable_peer_certificates_stop_start)
 {
     struct fixture *f = *state;
     int64_t now_ms = env_wall_ms(f->env);
@@ -308,7 +310,7 @@ static void test_unusable_peer_certificates_stop_start(void **state)
 }
 
 /* Lesson: brokers wrote secrets to their logs. The message must not quote the file. */
-static void test_malformed_secret_stops_start_without_revealing_it(void **state)
+TEST(test_malformed_secret_stops_start_without_revealing_it)
 {
     static const char *const texts[] = {"\n",
                                         "0100",
@@ -324,7 +326,7 @@ static void test_malformed_secret_stops_start_without_revealing_it(void **state)
     }
 }
 
-static void test_key_file_permissions_are_checked(void **state)
+TEST(test_key_file_permissions_are_checked)
 {
     struct fixture *f = *state;
     struct env *env = env_uv_create(1); /* The simulated disk has no permissions. */
@@ -347,7 +349,7 @@ static void test_key_file_permissions_are_checked(void **state)
     env_destroy(env);
 }
 
-static void test_uncovered_advertised_host_is_logged(void **state)
+TEST(test_uncovered_advertised_host_is_logged)
 {
     struct fixture *f = *state;
     use_for_listeners(f);
@@ -359,7 +361,7 @@ static void test_uncovered_advertised_host_is_logged(void **state)
     assert_int_not_equal(count_in_log(f, "host=elsewhere"), 0);
 }
 
-static void test_expiry_metrics_ignore_expired_authority(void **state)
+TEST(test_expiry_metrics_ignore_expired_authority)
 {
     struct fixture *f = *state;
     struct certificate old, next;
@@ -380,7 +382,7 @@ static void test_expiry_metrics_ignore_expired_authority(void **state)
 
 /* ---- connections ---- */
 
-static void test_certificate_of_intermediate_authority_connects(void **state)
+TEST(test_certificate_of_intermediate_authority_connects)
 {
     struct fixture *f = *state;
     struct certificate intermediate;
@@ -401,7 +403,7 @@ static void test_certificate_of_intermediate_authority_connects(void **state)
     assert_int_equal(metric(f, "flotilla_tls_handshake_failures_total{kind=\"peer\"}"), 1);
 }
 
-static void test_only_unfinished_handshake_times_out(void **state)
+TEST(test_only_unfinished_handshake_times_out)
 {
     struct fixture *f = *state;
     const struct tls_options options = certificate_tls_options(&f->own, &f->ca);
@@ -416,7 +418,7 @@ static void test_only_unfinished_handshake_times_out(void **state)
 
 /* ---- reloads ---- */
 
-static void test_changed_secrets_are_reloaded(void **state)
+TEST(test_changed_secrets_are_reloaded)
 {
     struct fixture *f = *state;
     const struct tls_options first = {.psks = {{0x01}}, .psk_count = 1},
@@ -439,7 +441,7 @@ static void on_change(void *data)
     ((struct fixture *)data)->changes++;
 }
 
-static void test_certificate_is_replaced_only_with_its_key(void **state)
+TEST(test_certificate_is_replaced_only_with_its_key)
 {
     struct fixture *f = *state;
     use_for_listeners(f);
@@ -465,7 +467,7 @@ static void test_certificate_is_replaced_only_with_its_key(void **state)
     assert_int_equal(metric(f, "expiry_timestamp_seconds{setting=\"tls-cert-file\"}"), 3000000000);
 }
 
-static void test_future_certificate_is_adopted_when_valid(void **state)
+TEST(test_future_certificate_is_adopted_when_valid)
 {
     struct fixture *f = *state;
     use_for_listeners(f);
@@ -477,7 +479,7 @@ static void test_future_certificate_is_adopted_when_valid(void **state)
     assert_int_equal(metric(f, "reloads_total{kind=\"client\"}"), 1);
 }
 
-static void test_close_during_reload_discards_result(void **state)
+TEST(test_close_during_reload_discards_result)
 {
     struct fixture *f = *state;
     use_for_listeners(f);
@@ -511,7 +513,7 @@ static bool accepts_client(struct fixture *f, const struct certificate *client)
     return is_valid;
 }
 
-static void test_unusable_crl_stops_start(void **state)
+TEST(test_unusable_crl_stops_start)
 {
     struct fixture *f = *state;
     struct certificate impostor;
@@ -523,7 +525,7 @@ static void test_unusable_crl_stops_start(void **state)
     assert_rejected(f, "crl-file: can't use /crl", "not a list of valid CRLs");
 }
 
-static void test_revoked_certificate_is_rejected_as_client_and_peer(void **state)
+TEST(test_revoked_certificate_is_rejected_as_client_and_peer)
 {
     struct fixture *f = *state;
     struct certificate other;
@@ -547,7 +549,7 @@ static void test_revoked_certificate_is_rejected_as_client_and_peer(void **state
     assert_int_equal(count_in_log(f, "own certificate is revoked"), 2);
 }
 
-static void test_revoked_intermediate_is_rejected_whether_presented_or_trusted(void **state)
+TEST(test_revoked_intermediate_is_rejected_whether_presented_or_trusted)
 {
     struct fixture *f = *state;
     struct certificate intermediate, client, with_chain;
@@ -570,7 +572,7 @@ static void test_revoked_intermediate_is_rejected_whether_presented_or_trusted(v
     }
 }
 
-static void test_stale_crl_warns_once_and_stays_in_force(void **state)
+TEST(test_stale_crl_warns_once_and_stays_in_force)
 {
     struct fixture *f = *state;
     struct certificate revoked;
@@ -587,7 +589,7 @@ static void test_stale_crl_warns_once_and_stays_in_force(void **state)
     assert_false(accepts_client(f, &revoked));
 }
 
-static void test_authority_without_crl_warns_and_stays_trusted(void **state)
+TEST(test_authority_without_crl_warns_and_stays_trusted)
 {
     struct fixture *f = *state;
     struct certificate client_ca, client;
@@ -624,7 +626,7 @@ static void create_authority_until(struct certificate *c, const char *subject, i
                        &(struct certificate_options){subject, .not_after_ms = end_ms, .is_authority = true});
 }
 
-static void test_every_file_of_authorities_warns_before_its_expiry(void **state)
+TEST(test_every_file_of_authorities_warns_before_its_expiry)
 {
     struct fixture *f = *state;
     struct node_config *c = &f->config;
@@ -660,7 +662,7 @@ static void test_every_file_of_authorities_warns_before_its_expiry(void **state)
     }
 }
 
-static void test_certificate_that_expires_in_use_is_found(void **state)
+TEST(test_certificate_that_expires_in_use_is_found)
 {
     struct fixture *f = *state;
     use_for_peers(f);
@@ -673,7 +675,7 @@ static void test_certificate_that_expires_in_use_is_found(void **state)
     assert_int_equal(next_findings(f), 0);
 }
 
-static void test_short_lived_certificate_warns_in_proportion_to_its_lifetime(void **state)
+TEST(test_short_lived_certificate_warns_in_proportion_to_its_lifetime)
 {
     enum { HOUR_MS = DAY_MS / 24 };
     struct fixture *f = *state;
@@ -699,7 +701,7 @@ static void test_short_lived_certificate_warns_in_proportion_to_its_lifetime(voi
 }
 
 /* The node's own certificate expires first, but is new. */
-static void test_intermediate_in_the_chain_warns_before_its_expiry(void **state)
+TEST(test_intermediate_in_the_chain_warns_before_its_expiry)
 {
     struct fixture *f = *state;
     struct certificate middle;
@@ -720,7 +722,7 @@ static void test_intermediate_in_the_chain_warns_before_its_expiry(void **state)
     assert_int_equal(next_findings(f), 1u << KEY_EXPIRING);
 }
 
-static void test_bundle_of_public_authorities_does_not_warn(void **state)
+TEST(test_bundle_of_public_authorities_does_not_warn)
 {
     struct fixture *f = *state;
     struct certificate old;
@@ -734,37 +736,4 @@ static void test_bundle_of_public_authorities_does_not_warn(void **state)
     strcpy(f->config.webhook_ca_file, "/bundle");
     open_keyring(f);
     assert_int_equal(next_findings(f), 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_keyring_without_settings_has_no_contexts),
-        TEST(test_unreadable_files_stop_start),
-        TEST(test_unusable_keys_stop_start),
-        TEST(test_unusable_peer_certificates_stop_start),
-        TEST(test_malformed_secret_stops_start_without_revealing_it),
-        TEST(test_key_file_permissions_are_checked),
-        TEST(test_uncovered_advertised_host_is_logged),
-        TEST(test_expiry_metrics_ignore_expired_authority),
-        TEST(test_certificate_of_intermediate_authority_connects),
-        TEST(test_only_unfinished_handshake_times_out),
-        TEST(test_changed_secrets_are_reloaded),
-        TEST(test_certificate_is_replaced_only_with_its_key),
-        TEST(test_future_certificate_is_adopted_when_valid),
-        TEST(test_close_during_reload_discards_result),
-        TEST(test_unusable_crl_stops_start),
-        TEST(test_revoked_certificate_is_rejected_as_client_and_peer),
-        TEST(test_revoked_intermediate_is_rejected_whether_presented_or_trusted),
-        TEST(test_stale_crl_warns_once_and_stays_in_force),
-        TEST(test_authority_without_crl_warns_and_stays_trusted),
-        TEST(test_every_file_of_authorities_warns_before_its_expiry),
-        TEST(test_certificate_that_expires_in_use_is_found),
-        TEST(test_short_lived_certificate_warns_in_proportion_to_its_lifetime),
-        TEST(test_intermediate_in_the_chain_warns_before_its_expiry),
-        TEST(test_bundle_of_public_authorities_does_not_warn),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -113,6 +113,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static int open_oauth(struct fixture *f)
 {
     return oauth_open(f->env, NULL, &f->metrics, &f->config, &f->oauth, &f->error);
@@ -141,7 +143,7 @@ static int log_in(struct fixture *f, const cjose_jwk_t *key)
     return login.status;
 }
 
-static void test_new_key_is_accepted_and_forged_key_ids_share_one_download(void **state)
+TEST(test_new_key_is_accepted_and_forged_key_ids_share_one_download)
 {
     struct fixture *f = *state;
     struct login forged[FORGED_TOKENS];
@@ -160,7 +162,7 @@ static void test_new_key_is_accepted_and_forged_key_ids_share_one_download(void 
     assert_in_range(f->requests, 2, 3);
 }
 
-static void test_known_key_stays_valid_while_the_issuer_fails(void **state)
+TEST(test_known_key_stays_valid_while_the_issuer_fails)
 {
     struct fixture *f = *state;
     assert_int_equal(open_oauth(f), 0);
@@ -172,7 +174,7 @@ static void test_known_key_stays_valid_while_the_issuer_fails(void **state)
     assert_int_equal(f->requests, 2);
 }
 
-static void test_close_completes_during_a_stalled_download(void **state)
+TEST(test_close_completes_during_a_stalled_download)
 {
     struct fixture *f = *state;
     struct login login;
@@ -191,7 +193,7 @@ static int redeem(struct fixture *f, struct login *login, const char *host)
     return oauth_check_grant(f->oauth, &login->check, &grant, host, on_checked);
 }
 
-static void test_waiting_grants_are_limited_for_each_address(void **state)
+TEST(test_waiting_grants_are_limited_for_each_address)
 {
     struct fixture *f = *state;
     enum { OAUTH_GRANTS_PER_HOST = 8 };
@@ -216,7 +218,7 @@ static void test_waiting_grants_are_limited_for_each_address(void **state)
         assert_int_equal(flood[i].status, i == 1 ? PENDING : ERR_NOT_READY);
 }
 
-static void test_start_fails_with_an_unsafe_or_unreadable_key_source(void **state)
+TEST(test_start_fails_with_an_unsafe_or_unreadable_key_source)
 {
     static const char *const cases[][2] = {
         {"http://issuer.test/keys", "use https://"},
@@ -241,17 +243,4 @@ static void test_start_fails_with_an_unsafe_or_unreadable_key_source(void **stat
     strcpy(f->config.security.oauth_ca_file, "/dev/null");
     assert_int_equal(open_oauth(f), ERR_INVALID_CONFIG);
     assert_non_null(strstr(f->error.message, "oauth-ca-file /dev/null"));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_new_key_is_accepted_and_forged_key_ids_share_one_download),
-        TEST(test_known_key_stays_valid_while_the_issuer_fails),
-        TEST(test_close_completes_during_a_stalled_download),
-        TEST(test_waiting_grants_are_limited_for_each_address),
-        TEST(test_start_fails_with_an_unsafe_or_unreadable_key_source),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

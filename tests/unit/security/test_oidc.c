@@ -22,11 +22,10 @@ static const char *discover(struct oidc_client *c, const char *issuer, const cha
     return oidc_discover(c, &(struct bytes){(unsigned char *)text, (size_t)size, sizeof(text)});
 }
 
-static void test_discovery_rejects_another_issuer_and_unprotected_endpoints(void **state)
+TEST(test_discovery_rejects_another_issuer_and_unprotected_endpoints)
 {
     struct oidc_client c;
     struct error error;
-    (void)state;
     assert_int_equal(oidc_client_init(&c, &config, &error), 0);
     assert_string_equal(c.discovery_url, "https://id.test/.well-known/openid-configuration");
     assert_non_null(discover(&c, "https://other.test/", "https://id.test/t", ""));
@@ -36,11 +35,10 @@ static void test_discovery_rejects_another_issuer_and_unprotected_endpoints(void
     assert_null(discover(&c, config.oauth_issuer, "https://id.test/t", ""));
 }
 
-static void test_token_request_encodes_the_code_and_sends_the_secret_once(void **state)
+TEST(test_token_request_encodes_the_code_and_sends_the_secret_once)
 {
     struct oidc_client c = {.config = &config, .secret = "a:b"};
     const struct oidc_grant grant = {.code = "x&scope=y", .state = "", .redirect_uri = "https://node/"};
-    (void)state;
     for (int in_body = 0; in_body <= 1; in_body++) {
         struct bytes form = {0}, credentials = {0};
         assert_null(discover(&c, config.oauth_issuer, "https://id.test/t",
@@ -55,7 +53,7 @@ static void test_token_request_encodes_the_code_and_sends_the_secret_once(void *
     }
 }
 
-static void test_id_token_needs_the_nonce_the_client_and_a_verified_address(void **state)
+TEST(test_id_token_needs_the_nonce_the_client_and_a_verified_address)
 {
     static const struct jwt_policy policy = {"i", "console", "email", "", "n", {0}};
     static const char *const claims[] = {
@@ -69,7 +67,6 @@ static void test_id_token_needs_the_nonce_the_client_and_a_verified_address(void
     char text[ISSUER_TEXT_SIZE], all[256];
     struct jwt_result result;
     cjose_jwk_t *key = issuer_key("key", 0);
-    (void)state;
     issuer_key_set(text, key, NULL);
     struct jwk_set *keys = jwk_set_parse(text, strlen(text));
     for (size_t i = 0; i < sizeof(claims) / sizeof(claims[0]); i++) {
@@ -80,14 +77,4 @@ static void test_id_token_needs_the_nonce_the_client_and_a_verified_address(void
     }
     jwk_set_destroy(keys);
     cjose_jwk_release(key);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_discovery_rejects_another_issuer_and_unprotected_endpoints),
-        cmocka_unit_test(test_token_request_encodes_the_code_and_sends_the_secret_once),
-        cmocka_unit_test(test_id_token_needs_the_nonce_the_client_and_a_verified_address),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

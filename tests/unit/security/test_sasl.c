@@ -1,11 +1,9 @@
 /* Tests the parsers of SASL messages. The tests in tests/unit/session/login run complete exchanges. */
 #include "node/security/sasl.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* A string literal that may contain zero bytes. */
 #define TEXT(literal) ((struct sasl_text){literal, sizeof(literal) - 1})
@@ -17,10 +15,9 @@ static void assert_text(struct sasl_text text, const char *expected)
     assert_memory_equal(text.data, expected, text.size);
 }
 
-static void test_scram_first_yields_user_and_nonce(void **state)
+TEST(test_scram_first_yields_user_and_nonce)
 {
     struct sasl_scram_first first;
-    (void)state;
     assert_null(sasl_parse_scram_first(TEXT("n,,n=user,r=rOprNGfwEbeRWgbNEkqO"), &first));
     assert_string_equal(first.user, "user");
     assert_text(first.header, "n,,");
@@ -33,7 +30,7 @@ static void test_scram_first_yields_user_and_nonce(void **state)
     assert_text(first.nonce, "x=y");
 }
 
-static void test_scram_first_is_rejected_when_malformed(void **state)
+TEST(test_scram_first_is_rejected_when_malformed)
 {
     const struct sasl_text messages[] = {
         {NULL, 0},
@@ -56,7 +53,6 @@ static void test_scram_first_is_rejected_when_malformed(void **state)
         TEXT("n,,r=x,n=user"),
     };
     struct sasl_scram_first first;
-    (void)state;
     for (size_t i = 0; i < COUNT(messages); i++)
         if (sasl_parse_scram_first(messages[i], &first) == NULL)
             fail_msg("message %zu was accepted", i);
@@ -64,23 +60,21 @@ static void test_scram_first_is_rejected_when_malformed(void **state)
 
 /* Lesson: a user who had logged in could act as any other user by sending that name as the authorization id.
  */
-static void test_authorization_id_of_another_user_is_rejected(void **state)
+TEST(test_authorization_id_of_another_user_is_rejected)
 {
     struct sasl_scram_first first;
     struct sasl_plain plain;
-    (void)state;
     assert_non_null(sasl_parse_scram_first(TEXT("n,a=admin,n=alice,r=x"), &first));
     assert_non_null(sasl_parse_plain(TEXT("admin\0alice\0word"), &plain));
     assert_non_null(sasl_parse_plain(TEXT("alic\0alice\0word"), &plain));
     assert_null(sasl_parse_plain(TEXT("alice\0alice\0word"), &plain));
 }
 
-static void test_long_name_is_rejected_and_not_truncated(void **state)
+TEST(test_long_name_is_rejected_and_not_truncated)
 {
     struct sasl_scram_first first;
     struct sasl_plain plain;
     char message[2 * SASL_NAME_SIZE];
-    (void)state;
     for (int size = USER_NAME_MAX; size <= USER_NAME_MAX + 1; size++) {
         struct sasl_text text = {message, (size_t)sprintf(message, "n,,n=%0*d,r=x", size, 0)};
         assert_int_equal(sasl_parse_scram_first(text, &first) == NULL, size == USER_NAME_MAX);
@@ -89,7 +83,7 @@ static void test_long_name_is_rejected_and_not_truncated(void **state)
     }
 }
 
-static void test_scram_final_yields_fields_unless_malformed(void **state)
+TEST(test_scram_final_yields_fields_unless_malformed)
 {
     const struct sasl_text malformed[] = {
         {NULL, 0},
@@ -102,7 +96,6 @@ static void test_scram_final_yields_fields_unless_malformed(void **state)
         TEXT("c=biws,r=x,m=1,p=AAAA"),
     };
     struct sasl_scram_final final;
-    (void)state;
     assert_null(sasl_parse_scram_final(TEXT("c=biws,r=nonce,z=1,p=AQID"), &final));
     assert_text(final.without_proof, "c=biws,r=nonce,z=1");
     assert_text(final.binding, "biws");
@@ -114,13 +107,12 @@ static void test_scram_final_yields_fields_unless_malformed(void **state)
             fail_msg("message %zu was accepted", i);
 }
 
-static void test_plain_yields_credentials_unless_malformed(void **state)
+TEST(test_plain_yields_credentials_unless_malformed)
 {
     const struct sasl_text malformed[] = {
         {NULL, 0}, TEXT("user\0word"), TEXT("\0\0word"), TEXT("\0user\0"), TEXT("\0user\0word\0"),
     };
     struct sasl_plain plain;
-    (void)state;
     assert_null(sasl_parse_plain(TEXT("\0a=2C\0two words"), &plain));
     assert_string_equal(plain.user, "a=2C");
     assert_text(plain.password, "two words");
@@ -129,7 +121,7 @@ static void test_plain_yields_credentials_unless_malformed(void **state)
             fail_msg("message %zu was accepted", i);
 }
 
-static void test_bearer_yields_token_unless_malformed(void **state)
+TEST(test_bearer_yields_token_unless_malformed)
 {
     const struct sasl_text malformed[] = {
         {NULL, 0},
@@ -144,25 +136,10 @@ static void test_bearer_yields_token_unless_malformed(void **state)
         TEXT("n,,\1auth=Bearer x\1auth=Bearer y\1\1"),
     };
     struct sasl_bearer bearer;
-    (void)state;
     assert_null(sasl_parse_bearer(TEXT("n,a=me,\1host=h\1auth=bearer  x.y.z\1trace=a b\1\1"), &bearer));
     assert_string_equal(bearer.authorization_id, "me");
     assert_text(bearer.token, "x.y.z");
     for (size_t i = 0; i < COUNT(malformed); i++)
         if (sasl_parse_bearer(malformed[i], &bearer) == NULL)
             fail_msg("message %zu was accepted", i);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scram_first_yields_user_and_nonce),
-        cmocka_unit_test(test_scram_first_is_rejected_when_malformed),
-        cmocka_unit_test(test_authorization_id_of_another_user_is_rejected),
-        cmocka_unit_test(test_long_name_is_rejected_and_not_truncated),
-        cmocka_unit_test(test_scram_final_yields_fields_unless_malformed),
-        cmocka_unit_test(test_plain_yields_credentials_unless_malformed),
-        cmocka_unit_test(test_bearer_yields_token_unless_malformed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,11 @@
 /* Tests the layout of the console's session token, which browsers hold across an upgrade. */
 #include "node/security/session_token.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_token_has_a_stable_layout_and_another_format_is_rejected(void **state)
+TEST(test_token_has_a_stable_layout_and_another_format_is_rejected)
 {
-    (void)state;
     static const unsigned char expected[] = {
         1, [8] = 2, [16] = 3, [24] = 4, [32] = 5, [40] = 6, [48] = 7, 'u', 0, 'r'};
     const struct session_claims claims = {2, 3, 4, 5, 6, 7};
@@ -21,12 +18,4 @@ static void test_token_has_a_stable_layout_and_another_format_is_rejected(void *
     assert_memory_equal(&token.claims, &claims, sizeof claims);
     text[0]++;
     assert_false(session_token_parse(&token, text, strlen(text)));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_token_has_a_stable_layout_and_another_format_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

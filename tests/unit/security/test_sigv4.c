@@ -1,10 +1,8 @@
 /* Tests Signature Version 4 with requests that botocore 1.45 has signed, and with changes to each part. */
 #include "node/security/sigv4.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SECRET  "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 #define TIME_MS INT64_C(1767225600000)
@@ -68,26 +66,23 @@ static enum sigv4_fault check_replaced(const char *part, const char *replacement
     return check(text, SECRET, TIME_MS);
 }
 
-static void test_signatures_of_botocore_need_their_secret(void **state)
+TEST(test_signatures_of_botocore_need_their_secret)
 {
-    (void)state;
     assert_int_equal(check(plain, SECRET, TIME_MS), SIGV4_OK);
     assert_int_equal(check(unusual, SECRET, TIME_MS), SIGV4_OK);
     assert_int_equal(check(plain, "another", TIME_MS), SIGV4_MISMATCH);
 }
 
-static void test_clocks_may_differ_by_15_minutes(void **state)
+TEST(test_clocks_may_differ_by_15_minutes)
 {
-    (void)state;
     for (int64_t sign = -1; sign <= 1; sign += 2) {
         assert_int_equal(check(plain, SECRET, TIME_MS + sign * 900000), SIGV4_OK);
         assert_int_equal(check(plain, SECRET, TIME_MS + sign * 900001), SIGV4_SKEWED);
     }
 }
 
-static void test_no_byte_can_be_changed(void **state)
+TEST(test_no_byte_can_be_changed)
 {
-    (void)state;
     for (size_t i = 0; plain[i] != '\0'; i++) {
         char text[sizeof(plain)];
         strcpy(text, plain)[i] ^= 1;
@@ -95,9 +90,8 @@ static void test_no_byte_can_be_changed(void **state)
     }
 }
 
-static void test_each_change_has_its_fault(void **state)
+TEST(test_each_change_has_its_fault)
 {
-    (void)state;
     static const struct {
         const char *part, *replacement;
         enum sigv4_fault fault;
@@ -134,15 +128,4 @@ static void test_each_change_has_its_fault(void **state)
 
     char padding[SIGV4_AUTHORIZATION_MAX] = "";
     assert_int_equal(check_replaced(",", memset(padding, ' ', sizeof(padding) - 1)), SIGV4_INCOMPLETE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_signatures_of_botocore_need_their_secret),
-        cmocka_unit_test(test_clocks_may_differ_by_15_minutes),
-        cmocka_unit_test(test_no_byte_can_be_changed),
-        cmocka_unit_test(test_each_change_has_its_fault),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

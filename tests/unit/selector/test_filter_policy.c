@@ -2,13 +2,11 @@
 #include "node/selector/attributes.h"
 #include "node/selector/filter_policy.h"
 #include "node/selector/selector.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -54,7 +52,7 @@ static void check_body(const char *policy, const char *body, bool expected)
     free(json);
 }
 
-static void test_each_operator_accepts_one_value_and_rejects_another(void **state)
+TEST(test_each_operator_accepts_one_value_and_rejects_another)
 {
     static const char *const cases[][3] = {
         {"'a'", "'a'", "'A'"},
@@ -81,7 +79,6 @@ static void test_each_operator_accepts_one_value_and_rejects_another(void **stat
         {"{'exists': true}", "null", "{'leaf': 1}"},
         {"{'exists': false}", "[]", "0"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char policy[128], body[128];
         snprintf(policy, sizeof policy, "{'k': [%s]}", cases[i][0]);
@@ -92,7 +89,7 @@ static void test_each_operator_accepts_one_value_and_rejects_another(void **stat
     }
 }
 
-static void test_keys_combine_and_nest(void **state)
+TEST(test_keys_combine_and_nest)
 {
     static const char *const cases[][3] = {
         {"{'a': [1], 'b': [2]}", "{'a': 1, 'b': 2}", "{'a': 1}"},
@@ -106,7 +103,6 @@ static void test_keys_combine_and_nest(void **state)
         {"{'a': [{'anything-but': 1}]}", "{'a': 2}", "{'b': 2}"},
         {"{'a': [{'exists': false}]}", "{'b': 2}", "no JSON"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         check_body(cases[i][0], cases[i][1], true);
         check_body(cases[i][0], cases[i][2], false);
@@ -114,7 +110,7 @@ static void test_keys_combine_and_nest(void **state)
     check_body("{}", "no JSON", true);
 }
 
-static void test_attribute_is_compared_by_its_type(void **state)
+TEST(test_attribute_is_compared_by_its_type)
 {
     const struct record_header headers[] = {HEADER("message-id", "m"),
                                             HEADER("s", "7"),
@@ -125,7 +121,6 @@ static void test_attribute_is_compared_by_its_type(void **state)
                                             HEADER(HEADER_DATA_TYPE, "a String.Array"),
                                             HEADER(HEADER_DATA_TYPE, "b Binary")};
     struct record record = {.headers = headers, .header_count = 8};
-    (void)state;
     assert_true(
         matches("{'s': ['7'], 'n': [7], 'a': [2], 'b': [{'exists': false}]}", FILTER_ATTRIBUTES, &record));
     assert_false(
@@ -134,7 +129,7 @@ static void test_attribute_is_compared_by_its_type(void **state)
     assert_false(matches("{'b': [{'exists': false}]}", FILTER_ATTRIBUTES, &record));
 }
 
-static void test_invalid_policy_is_rejected_with_the_reason(void **state)
+TEST(test_invalid_policy_is_rejected_with_the_reason)
 {
     static const char *const cases[][2] = {
         {"[]", "failed to parse"},
@@ -161,19 +156,17 @@ static void test_invalid_policy_is_rejected_with_the_reason(void **state)
         {"{'a': [1], 'b': [1], 'c': [1], 'd': [1], 'e': [1], 'f': [1]}", "more than 5 keys"},
         {"{'a': {'b': {'c': [1, 2, 3, 4]}}, 'd': {'e': [1, 2, 3]}, 'f': [1, 2, 3]}", "too complex"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
         if (compile(cases[i][0], FILTER_BODY) != NULL || strstr(error.message, cases[i][1]) == NULL)
             fail_msg("%s: %s", cases[i][0], error.message);
     assert_null(compile("{'a': {'b': [1]}}", FILTER_ATTRIBUTES));
 }
 
-static void test_evaluation_stops_at_its_cost_limit(void **state)
+TEST(test_evaluation_stops_at_its_cost_limit)
 {
     enum { ELEMENTS = 10000, LIMIT = 2 * 1000 * 1000 };
     static char body[2 * ELEMENTS + 16] = "{\"k\":[";
     char *end = body + strlen(body), text[1024] = "{'k': [";
-    (void)state;
     for (int i = 0; i < ELEMENTS; i++)
         end = stpcpy(end, "0,");
     strcpy(end, "0]}");
@@ -204,7 +197,7 @@ static void assert_both(const char *x, const char *policy, const char *condition
     free(text);
 }
 
-static void test_filters_read_exactly_the_grammar_of_json(void **state)
+TEST(test_filters_read_exactly_the_grammar_of_json)
 {
     static const char *const valid[] = {
         "'\\ud83d'", "'\\udc00\\ud83d\\u0041'", "'\\u0000'", "{'\\u0000':{}}", "'\xff'", "-1E+400",
@@ -213,7 +206,6 @@ static void test_filters_read_exactly_the_grammar_of_json(void **state)
                                           "[1,]",  "[,1]",    "[1 2]", "[}", "{1}", "{'a'}",
                                           "'\\x'", "'\\u12'", "'\n'",  "'",  "1}",  "{'a':1"};
     char digits[256];
-    (void)state;
     for (size_t i = 0; i < sizeof valid / sizeof *valid; i++)
         assert_both(valid[i], "{'k':[1]}", "body.k = 1", true);
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
@@ -229,11 +221,10 @@ static void test_filters_read_exactly_the_grammar_of_json(void **state)
         matches("{'n':[7]}", FILTER_ATTRIBUTES, &(struct record){.headers = headers, .header_count = 2}));
 }
 
-static void test_deep_value_leaves_only_its_own_field_undecided(void **state)
+TEST(test_deep_value_leaves_only_its_own_field_undecided)
 {
     enum { DEPTH = 10000 };
     static char body[2 * DEPTH + 8] = "{\"x\":";
-    (void)state;
     memset(body + 5, '[', DEPTH);
     memset(body + 5 + DEPTH, ']', DEPTH);
     assert_both(body + 5, "{'k':[1]}", "body.k = 1", true);
@@ -245,18 +236,4 @@ static void test_deep_value_leaves_only_its_own_field_undecided(void **state)
     assert_true(input.cost > input.cost_max);
     filter_input_close(&input);
     filter_policy_destroy(policy);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_operator_accepts_one_value_and_rejects_another),
-        cmocka_unit_test(test_filters_read_exactly_the_grammar_of_json),
-        cmocka_unit_test(test_deep_value_leaves_only_its_own_field_undecided),
-        cmocka_unit_test(test_keys_combine_and_nest),
-        cmocka_unit_test(test_attribute_is_compared_by_its_type),
-        cmocka_unit_test(test_invalid_policy_is_rejected_with_the_reason),
-        cmocka_unit_test(test_evaluation_stops_at_its_cost_limit),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

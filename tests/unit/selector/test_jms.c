@@ -2,7 +2,8 @@
 #include "node/selector/selector.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -46,9 +47,8 @@ static void assert_matches(const struct record *record, const char *text)
     selector_destroy(selector);
 }
 
-static void test_header_fields_have_their_jms_values(void **state)
+TEST(test_header_fields_have_their_jms_values)
 {
-    (void)state;
     assert_matches(&full, "JMSType = 'car' AND type = 'own'");
     assert_matches(&full, "JMSMessageID = 'ID:AMQP_NO_PREFIX:m1' AND JMSMessageID LIKE 'ID:%'");
     assert_matches(&full, "JMSCorrelationID = '17' AND NOT JMSCorrelationID = 17");
@@ -69,9 +69,8 @@ static void test_header_fields_have_their_jms_values(void **state)
     assert_matches(&empty, "JMSXGroupSeq = 0");
 }
 
-static void test_properties_keep_their_types_and_literals_are_javas(void **state)
+TEST(test_properties_keep_their_types_and_literals_are_javas)
 {
-    (void)state;
     assert_matches(&full, "");
     assert_matches(&full, "key AND offset IS NULL AND body IS NULL");
     assert_matches(&full, "NOT digits = 31 AND NOT n = '31' AND digits IN ('30', '31')");
@@ -79,9 +78,8 @@ static void test_properties_keep_their_types_and_literals_are_javas(void **state
     assert_matches(&full, "tenth = 0.1f AND tenth <> 0.1 AND n-n = 0 AND 1f / 2 = .5");
 }
 
-static void test_invalid_selectors_are_rejected(void **state)
+TEST(test_invalid_selectors_are_rejected)
 {
-    (void)state;
     const char *const texts[] = {
         "n =", "n = 08", "n = 1.5L", "JMSRedelivered", "AMQPriority > 4", "a MATCHES 'b'", "body.a = 1"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
@@ -90,9 +88,8 @@ static void test_invalid_selectors_are_rejected(void **state)
     }
 }
 
-static void test_correlation_id_is_reported_only_if_required(void **state)
+TEST(test_correlation_id_is_reported_only_if_required)
 {
-    (void)state;
     const char *const texts[] = {"n > 1 AND JMSCorrelationID = 'ab'", "n > 1 OR JMSCorrelationID = 'ab'",
                                  "JMSCorrelationID <> 'ab'", "NOT JMSCorrelationID = 'ab'", "JMSType = 'ab'"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
@@ -102,15 +99,4 @@ static void test_correlation_id_is_reported_only_if_required(void **state)
         assert_true(i == 0 ? size == 2 && memcmp(id, "ab", 2) == 0 : id == NULL);
         selector_destroy(selector);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_header_fields_have_their_jms_values),
-        cmocka_unit_test(test_properties_keep_their_types_and_literals_are_javas),
-        cmocka_unit_test(test_invalid_selectors_are_rejected),
-        cmocka_unit_test(test_correlation_id_is_reported_only_if_required),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,9 +2,10 @@
 #include "node/base/prng.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "tests/runner/c_test.h"
 
 #define TEXT(text) (const unsigned char *)(text), sizeof(text) - 1
 #define HEADER(name, value)                                                                                  \
@@ -49,9 +50,8 @@ static void check_all(const char *const *texts, enum truth expected)
             fail_msg("%s: the result is %d instead of %d", *texts, truth_of(*texts, &sample), expected);
 }
 
-static void test_selector_satisfied_condition_is_true(void **state)
+TEST(test_selector_satisfied_condition_is_true)
 {
-    (void)state;
     static const char *const texts[] = {
         "key = 'eu-7' and \"key\" = 'other' AND KEY IS NULL",
         "offset = 42 AND timestamp >= 1e3",
@@ -81,9 +81,8 @@ static void test_selector_satisfied_condition_is_true(void **state)
     assert_true(matches(" ", &sample));
 }
 
-static void test_selector_different_values_or_types_is_false(void **state)
+TEST(test_selector_different_values_or_types_is_false)
 {
-    (void)state;
     static const char *const texts[] = {
         "region = 'DE'",         "region = 5",         "region <> 5",        "region != 'de'",
         "region = TRUE",         "body.s = 5",         "body.total = '120'", "body.\"a-b\" = body.\"a-b\"",
@@ -92,9 +91,8 @@ static void test_selector_different_values_or_types_is_false(void **state)
     check_all(texts, IS_FALSE);
 }
 
-static void test_selector_missing_operand_is_unknown(void **state)
+TEST(test_selector_missing_operand_is_unknown)
 {
-    (void)state;
     static const char *const texts[] = {"missing = 1",
                                         "missing",
                                         "region",
@@ -112,9 +110,8 @@ static void test_selector_missing_operand_is_unknown(void **state)
     check_all(texts, IS_UNKNOWN);
 }
 
-static void test_selector_invalid_text_reports_position_and_cause(void **state)
+TEST(test_selector_invalid_text_reports_position_and_cause)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"a =", "at position 4: expected a value, but the filter ends"},
         {"a = 'x", "at position 5: expected a closing quote, but found 'x"},
@@ -148,9 +145,8 @@ static void test_selector_invalid_text_reports_position_and_cause(void **state)
     assert_int_equal(selector_compile(long_text, &selector, &error), ERR_INVALID_SELECTOR);
 }
 
-static void test_selector_large_body_limits_work(void **state)
+TEST(test_selector_large_body_limits_work)
 {
-    (void)state;
     size_t size = 300 * 1024;
     unsigned char *body = memset(malloc(size), ' ', size);
     memcpy(body, "[1]", 3);
@@ -163,9 +159,8 @@ static void test_selector_large_body_limits_work(void **state)
     free(body);
 }
 
-static void test_selector_json_with_huge_integer_keeps_other_fields(void **state)
+TEST(test_selector_json_with_huge_integer_keeps_other_fields)
 {
-    (void)state;
     struct record record = {0, 0, NULL, 0, TEXT("{\"id\":18446744073709551615,\"n\":1}"), .headers = NULL};
     assert_true(matches("body.n = 1 AND body.id > 1e19", &record));
 }
@@ -183,11 +178,10 @@ static bool is_like(const char *pattern, const char *text)
     return *pattern == '_' ? is_like(pattern + 1, next) : *pattern == *text && is_like(pattern + 1, text + 1);
 }
 
-static void test_selector_like_agrees_with_its_definition(void **state)
+TEST(test_selector_like_agrees_with_its_definition)
 {
     static const char *const letters[] = {"a", "a", "b", "\xc3\xb6", "\xe2\x82\xac", "_", "%", "%"};
     enum { ROUNDS = 20000, SEED = 1 };
-    (void)state;
     struct prng prng;
     unsigned matched = 0;
     prng_init(&prng, SEED);
@@ -219,10 +213,9 @@ static uint64_t cost_of(const char *text, struct record_sizes sizes)
     return cost;
 }
 
-static void test_selector_cost_grows_with_the_parts_that_it_reads(void **state)
+TEST(test_selector_cost_grows_with_the_parts_that_it_reads)
 {
     enum { N = 100000 };
-    (void)state;
     assert_true(cost_of("key LIKE '%a' AND x = 1 AND body <> 'a'", (struct record_sizes){.body_bytes = N}) <
                 1000);
     assert_true(cost_of("NOT body LIKE '%a'", (struct record_sizes){.body_bytes = N}) > N);
@@ -233,27 +226,10 @@ static void test_selector_cost_grows_with_the_parts_that_it_reads(void **state)
     assert_true(cost_of("x IS NULL", (struct record_sizes){.headers = N}) > N);
 }
 
-static void test_selector_like_takes_a_latin_1_byte_as_a_character(void **state)
+TEST(test_selector_like_takes_a_latin_1_byte_as_a_character)
 {
-    (void)state;
     const struct record record = {.value = (const unsigned char *)"20\xb0 C", .value_size = 5};
     assert_true(matches("body LIKE '20_ C'", &record));
     assert_true(matches("body LIKE '20%_ C'", &record));
     assert_false(matches("body LIKE '20__ C'", &record));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_selector_satisfied_condition_is_true),
-        cmocka_unit_test(test_selector_different_values_or_types_is_false),
-        cmocka_unit_test(test_selector_missing_operand_is_unknown),
-        cmocka_unit_test(test_selector_invalid_text_reports_position_and_cause),
-        cmocka_unit_test(test_selector_large_body_limits_work),
-        cmocka_unit_test(test_selector_json_with_huge_integer_keeps_other_fields),
-        cmocka_unit_test(test_selector_like_agrees_with_its_definition),
-        cmocka_unit_test(test_selector_cost_grows_with_the_parts_that_it_reads),
-        cmocka_unit_test(test_selector_like_takes_a_latin_1_byte_as_a_character),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,8 +2,9 @@
 #include "node/selector/selector.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -45,9 +46,8 @@ static bool matches(const char *term, bool is_negated)
     return result;
 }
 
-static void test_terms_follow_the_types_and_logic_of_jms(void **state)
+TEST(test_terms_follow_the_types_and_logic_of_jms)
 {
-    (void)state;
     static const struct {
         const char *term;
         enum truth truth;
@@ -98,9 +98,8 @@ static void assert_rejected(const char *text, const char *reason)
         fail_msg("%s: %s", text, error.message);
 }
 
-static void test_invalid_terms_are_explained(void **state)
+TEST(test_invalid_terms_are_explained)
 {
-    (void)state;
     assert_rejected("", "at position 1: expected an Erlang term");
     assert_rejected("price > 10", "an Erlang term");
     assert_rejected("true", "a period");
@@ -114,23 +113,12 @@ static void test_invalid_terms_are_explained(void **state)
     assert_rejected("{'like'," ID("a") "," BIN("a") "," BIN("") "}.", "one ASCII character");
 }
 
-static void test_depth_and_length_are_limited(void **state)
+TEST(test_depth_and_length_are_limited)
 {
-    (void)state;
     char text[SELECTOR_TERM_MAX + 2] = "", *end = text;
     for (int i = 0; i < SELECTOR_TERM_DEPTH_MAX; i++)
         end = stpcpy(end, "{'not',");
     assert_rejected(text, "fewer nested operators");
     memset(text, ' ', SELECTOR_TERM_MAX + 1);
     assert_rejected(text, "longer than the limit");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_terms_follow_the_types_and_logic_of_jms),
-        cmocka_unit_test(test_invalid_terms_are_explained),
-        cmocka_unit_test(test_depth_and_length_are_limited),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

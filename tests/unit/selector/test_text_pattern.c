@@ -3,9 +3,10 @@
 #include "node/selector/text_pattern.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define TEXT(text) (const unsigned char *)(text), sizeof(text) - 1
 
@@ -20,7 +21,7 @@ static bool contains(const char *data, const char *text)
     return result;
 }
 
-static void test_text_is_found_in_any_case_and_encoding(void **state)
+TEST(test_text_is_found_in_any_case_and_encoding)
 {
     static const char *const found[][2] = {
         {"desk LAMP", "Lamp"},      {"KÖLN", "köln"},
@@ -34,7 +35,6 @@ static void test_text_is_found_in_any_case_and_encoding(void **state)
     static const char *const missing[][2] = {{"lam", "lamp"}, {"köln", "koln"}, {"×", "÷"},
                                              {"a[", "a{"},    {"abc", "a%c"},   {"\\u00f", "ö"},
                                              {"x\\", "x\\y"}, {"ā", "ă"},       {"a:b", "a: b"}};
-    (void)state;
     for (size_t i = 0; i < sizeof(found) / sizeof(*found); i++)
         if (!contains(found[i][0], found[i][1]))
             fail_msg("%s is not found in %s", found[i][1], found[i][0]);
@@ -53,17 +53,16 @@ static char *spell(char *out, unsigned number)
     return out;
 }
 
-static void test_text_search_agrees_with_strstr_for_all_short_texts(void **state)
+TEST(test_text_search_agrees_with_strstr_for_all_short_texts)
 {
     char data[16], text[16];
-    (void)state;
     for (unsigned d = 2; d < 1 << 11; d++)
         for (unsigned t = 2; t < 1 << 7; t++)
             assert_int_equal(contains(spell(data, d), spell(text, t)),
                              strstr(spell(data, d), spell(text, t)) != NULL);
 }
 
-static void test_text_is_found_in_each_part_except_reserved_names(void **state)
+TEST(test_text_is_found_in_each_part_except_reserved_names)
 {
     static const struct record_header headers[] = {
         {"region", 6, TEXT("north")}, {"flotilla-dead-error", 19, TEXT("timeout")}, {"empty", 5, NULL, 0}};
@@ -71,31 +70,28 @@ static void test_text_is_found_in_each_part_except_reserved_names(void **state)
         .key = TEXT("A17"), .value = TEXT("a\0lamp"), .headers = headers, .header_count = 3};
     static const char *const texts[] = {"a17", "lamp", "region", "north", "timeout", "empty", "error", "17a"};
     struct text_pattern pattern;
-    (void)state;
     for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
         assert_true(text_pattern_init(&pattern, texts[i]));
         assert_int_equal(text_pattern_is_in_record(&pattern, &record), i < 6);
     }
 }
 
-static void test_text_is_rejected_if_empty_or_too_long(void **state)
+TEST(test_text_is_rejected_if_empty_or_too_long)
 {
     char text[TEXT_PATTERN_MAX + 2] = "";
     struct text_pattern pattern;
-    (void)state;
     assert_false(text_pattern_init(&pattern, text));
     memset(text, 'a', TEXT_PATTERN_MAX + 1);
     assert_false(text_pattern_init(&pattern, text));
     assert_true(contains(text, text + 1));
 }
 
-static void test_filter_is_rejected_if_it_has_only_words(void **state)
+TEST(test_filter_is_rejected_if_it_has_only_words)
 {
     static const char *const words[] = {"lamp",  "\"desk lamp\"", "not found", "black and white", "(key)",
                                         "false", "desk lamp",     "1042",      "order-17",        "'lamp'"};
     static const char *const filters[] = {"", "TRUE", "urgent = TRUE", "body.ok", "urgent AND n > 1"};
     struct error error;
-    (void)state;
     for (size_t i = 0; i < sizeof(words) / sizeof(*words); i++) {
         assert_int_equal(selector_check(words[i], "; advice", &error), ERR_INVALID_SELECTOR);
         assert_non_null(strstr(error.message, "; advice"));
@@ -104,7 +100,7 @@ static void test_filter_is_rejected_if_it_has_only_words(void **state)
         assert_int_equal(selector_check(filters[i], "", &error), 0);
 }
 
-static void test_filter_is_rejected_if_text_lacks_its_quotes(void **state)
+TEST(test_filter_is_rejected_if_text_lacks_its_quotes)
 {
     static const char *const bare[] = {"order=A17", "body.order = \"A17\"", "key <> a", "id = order-17",
                                        "n > 1 AND NOT region IN ('de', fr)"};
@@ -112,7 +108,6 @@ static void test_filter_is_rejected_if_text_lacks_its_quotes(void **state)
                                         "a = key", "a = body.b", "a = -b"};
     struct error error;
     struct selector *stored;
-    (void)state;
     for (size_t i = 0; i < sizeof(bare) / sizeof(*bare); i++) {
         assert_int_equal(selector_check(bare[i], "", &error), ERR_INVALID_SELECTOR);
         assert_non_null(strstr(error.message, "single quotes"));
@@ -121,17 +116,4 @@ static void test_filter_is_rejected_if_text_lacks_its_quotes(void **state)
     }
     for (size_t i = 0; i < sizeof(valid) / sizeof(*valid); i++)
         assert_int_equal(selector_check(valid[i], "", &error), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_text_is_found_in_any_case_and_encoding),
-        cmocka_unit_test(test_text_search_agrees_with_strstr_for_all_short_texts),
-        cmocka_unit_test(test_text_is_found_in_each_part_except_reserved_names),
-        cmocka_unit_test(test_text_is_rejected_if_empty_or_too_long),
-        cmocka_unit_test(test_filter_is_rejected_if_it_has_only_words),
-        cmocka_unit_test(test_filter_is_rejected_if_text_lacks_its_quotes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

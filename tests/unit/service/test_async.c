@@ -23,11 +23,9 @@
 #include "proto/util/memory.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 174, LONG_WAIT_MS = 60000, CANCEL_MS = 100 };
 
@@ -255,12 +253,11 @@ static void test_canceled_request_calls_back_once_and_later(void **state)
     }
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     struct client c;
     struct batch_builder builder;
     struct bytes out = {0};
-    (void)state;
     router_fixture_open(&f, SEED, false);
     router_fixture_declare(&f, "");
     local_nodes_connect(&f.cluster, 0, &c);
@@ -276,32 +273,37 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     router_fixture_close(&f);
     slice_unref(&batch);
     slice_unref(&copy);
     return 0;
 }
 
-#define ROW(name)                                                                                            \
-    {                                                                                                        \
-#name, test_canceled_request_calls_back_once_and_later, .initial_state = &(struct row)               \
-        {                                                                                                    \
-            start_##name                                                                                     \
-        }                                                                                                    \
-    }
+GROUP_FIXTURE(set_up, tear_down);
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ROW(admin_req),         ROW(clone_req),       ROW(produce_call),   ROW(list_offset_call),
-        ROW(epoch_end_call),    ROW(lag_call),        ROW(search_step),    ROW(fetch_call),
-        ROW(partition_query),   ROW(transaction_req), ROW(definition_req), ROW(inspect_req),
-        ROW(result_req),        ROW(group_req),       ROW(restore_req),    ROW(election_req),
-        ROW(api_call),          ROW(trace_req),       ROW(listing_req),    ROW(clients_req),
-        ROW(background_io_req),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
-}
+#define ROW(name)                                                                                            \
+    TEST_CASE(#name, test_canceled_request_calls_back_once_and_later, NULL, NULL, &(struct row){start_##name})
+
+ROW(admin_req);
+ROW(clone_req);
+ROW(produce_call);
+ROW(list_offset_call);
+ROW(epoch_end_call);
+ROW(lag_call);
+ROW(search_step);
+ROW(fetch_call);
+ROW(partition_query);
+ROW(transaction_req);
+ROW(definition_req);
+ROW(inspect_req);
+ROW(result_req);
+ROW(group_req);
+ROW(restore_req);
+ROW(election_req);
+ROW(api_call);
+ROW(trace_req);
+ROW(listing_req);
+ROW(clients_req);
+ROW(background_io_req);

@@ -4,11 +4,9 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PARTITIONS = 2, WAIT_MS = 30000, NAMES_MAX = AUTO_CREATE_TOPICS_MAX + 1 };
 
@@ -97,43 +95,40 @@ static void start(void (*adjust)(struct node_config *config))
     run_until(cluster.env, metadata_is_current, NULL, WAIT_MS);
 }
 
-static int stop(void **state)
+static int stop(void **)
 {
-    (void)state;
     client_close(&native);
     kafka_client_close(&kafka);
     local_nodes_close(&cluster);
     return 0;
 }
 
-static void test_topic_is_auto_created_when_client_opts_in(void **state)
+TEST_FIXTURE(NULL, stop);
+
+TEST(test_topic_is_auto_created_when_client_opts_in)
 {
-    (void)state;
     start(allow_creation);
     assert_int_equal(lookup_one(native_lookup, "by-native", true), PARTITIONS);
     assert_int_equal(lookup_one(kafka_lookup, "by-kafka", true), PARTITIONS);
 }
 
-static void test_topic_is_not_auto_created_unless_client_opts_in(void **state)
+TEST(test_topic_is_not_auto_created_unless_client_opts_in)
 {
-    (void)state;
     start(allow_creation);
     assert_int_equal(lookup_one(native_lookup, "orders", false), ERR_UNKNOWN_TOPIC);
     assert_int_equal(lookup_one(kafka_lookup, "orders", false), ERR_UNKNOWN_TOPIC);
     assert_int_equal(lookup_one(native_lookup, "orders", false), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_topic_is_not_auto_created_when_setting_is_off(void **state)
+TEST(test_topic_is_not_auto_created_when_setting_is_off)
 {
-    (void)state;
     start(forbid_creation);
     assert_int_equal(lookup_one(native_lookup, "orders", true), ERR_UNKNOWN_TOPIC);
     assert_int_equal(lookup_one(kafka_lookup, "orders", true), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_auto_creation_reports_invalid_topic_name(void **state)
+TEST(test_auto_creation_reports_invalid_topic_name)
 {
-    (void)state;
     start(allow_creation);
     assert_int_equal(lookup_one(native_lookup, "bad name", true), ERR_INVALID_TOPIC);
     assert_int_equal(lookup_one(kafka_lookup, "bad name", true), ERR_INVALID_TOPIC);
@@ -154,23 +149,9 @@ static void check_limit(lookup_fn lookup, const char *prefix)
     assert_int_equal(results[NAMES_MAX - 1], PARTITIONS);
 }
 
-static void test_topics_beyond_per_request_limit_are_auto_created_by_next_request(void **state)
+TEST(test_topics_beyond_per_request_limit_are_auto_created_by_next_request)
 {
-    (void)state;
     start(allow_creation);
     check_limit(native_lookup, "native");
     check_limit(kafka_lookup, "kafka");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_topic_is_auto_created_when_client_opts_in, stop),
-        cmocka_unit_test_teardown(test_topic_is_not_auto_created_unless_client_opts_in, stop),
-        cmocka_unit_test_teardown(test_topic_is_not_auto_created_when_setting_is_off, stop),
-        cmocka_unit_test_teardown(test_auto_creation_reports_invalid_topic_name, stop),
-        cmocka_unit_test_teardown(test_topics_beyond_per_request_limit_are_auto_created_by_next_request,
-                                  stop),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

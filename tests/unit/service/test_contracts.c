@@ -11,11 +11,9 @@
 #include "proto/util/units.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define INTEGER "{\"properties\":{\"n\":{\"type\":\"integer\"}}}"
 #define STRING  "{\"properties\":{\"n\":{\"type\":\"string\"}}}"
@@ -162,7 +160,9 @@ static void open_contract(void **state, unsigned nodes, const char *level)
     set("value.schema.validation", level);
 }
 
-static void test_id_must_be_a_live_version_of_the_subject(void **state)
+TEST_FIXTURE(NULL, local_nodes_tear_down);
+
+TEST(test_id_must_be_a_live_version_of_the_subject)
 {
     open_contract(state, 1, "id");
     REGISTRY(REGISTER, "other", JSON("{}"));
@@ -181,7 +181,7 @@ static void test_id_must_be_a_live_version_of_the_subject(void **state)
     REJECTS("0", "flotilla schema register t-key", "3:");
 }
 
-static void test_payload_is_checked_by_its_own_version_with_every_codec(void **state)
+TEST(test_payload_is_checked_by_its_own_version_with_every_codec)
 {
     open_contract(state, 1, "payload");
     set("compression.type", "lz4");
@@ -192,7 +192,7 @@ static void test_payload_is_checked_by_its_own_version_with_every_codec(void **s
     }
 }
 
-static void test_only_the_first_errors_are_reported(void **state)
+TEST(test_only_the_first_errors_are_reported)
 {
     const char *values[3 * RECORD_ERRORS_MAX];
     const size_t count = sizeof values / sizeof values[0];
@@ -205,7 +205,7 @@ static void test_only_the_first_errors_are_reported(void **state)
     assert_string_equal(strrchr(last.indexes, ' '), " 63");
 }
 
-static void test_batches_keep_their_order_across_passes_and_catch_ups(void **state)
+TEST(test_batches_keep_their_order_across_passes_and_catch_ups)
 {
     struct outcome first, second;
     open_contract(state, 3, "payload");
@@ -216,7 +216,7 @@ static void test_batches_keep_their_order_across_passes_and_catch_ups(void **sta
     assert_int_equal(second.status, ERR_CONTRACT_VIOLATED);
 }
 
-static void test_retry_of_stored_batch_is_a_duplicate_under_a_new_contract(void **state)
+TEST(test_retry_of_stored_batch_is_a_duplicate_under_a_new_contract)
 {
     open_contract(state, 1, "none");
     options = (struct batch_options){.producer_id = 7};
@@ -230,7 +230,7 @@ static void test_retry_of_stored_batch_is_a_duplicate_under_a_new_contract(void 
     assert_true(!last.call.is_duplicate && last.call.base_offset == 1);
 }
 
-static void test_reused_id_selects_the_imported_schema(void **state)
+TEST(test_reused_id_selects_the_imported_schema)
 {
     open_contract(state, 1, "payload");
     ACCEPTS("2:" ONE);
@@ -241,7 +241,7 @@ static void test_reused_id_selects_the_imported_schema(void **state)
     REJECTS("0", "$.n", "2:" ONE, "2:" TEXT);
 }
 
-static void test_pass_holds_only_some_of_many_large_schemas(void **state)
+TEST(test_pass_holds_only_some_of_many_large_schemas)
 {
     enum { COUNT = 12, PADDING = 60000 }; /* Each has an estimated size above 4 MiB. */
     static char text[PADDING + 64];
@@ -277,7 +277,7 @@ static void stop_other_nodes(void)
     local_nodes_stop_node(&cluster, (leader + 2) % 3, false);
 }
 
-static void test_without_controller_only_undecided_records_must_retry(void **state)
+TEST(test_without_controller_only_undecided_records_must_retry)
 {
     open_contract(state, 3, "payload");
     stop_other_nodes();
@@ -296,7 +296,7 @@ static void on_checked(void *data)
     finish(data, 0);
 }
 
-static void test_shutdown_completes_running_and_waiting_checks(void **state)
+TEST_WITH(test_shutdown_completes_running_and_waiting_checks, NULL, NULL)
 {
     enum { COUNT = 8 };
     static const char *const levels[] = {"id", "payload"};
@@ -341,7 +341,7 @@ static struct contract_owner open_two_contracts(void **state)
     return first;
 }
 
-static void test_batches_of_one_topic_leave_a_worker_for_others(void **state)
+TEST(test_batches_of_one_topic_leave_a_worker_for_others)
 {
     static struct outcome backlog[BACKLOG];
     const struct contract_owner other = open_two_contracts(state);
@@ -359,7 +359,7 @@ static void test_batches_of_one_topic_leave_a_worker_for_others(void **state)
     assert_int_equal(started, 1);
 }
 
-static void test_messages_of_one_owner_leave_a_worker_for_others(void **state)
+TEST(test_messages_of_one_owner_leave_a_worker_for_others)
 {
     static struct outcome calls[BACKLOG + 1];
     static struct contract_item items[BACKLOG + 1];
@@ -375,14 +375,14 @@ static void test_messages_of_one_owner_leave_a_worker_for_others(void **state)
         assert_true(await(&calls[i]) == 0 && items[i].status == 0);
 }
 
-static void test_invalid_settings_are_rejected(void **state)
+TEST(test_invalid_settings_are_rejected)
 {
     open_cluster(state, 1, NULL);
     assert_int_equal(try_set("value.schema.validation", "true"), ERR_INVALID_CONFIG);
     assert_int_equal(try_set("key.schema.subject", "a\nb"), ERR_INVALID_CONFIG);
 }
 
-static void test_batches_of_one_user_leave_a_worker_for_others(void **state)
+TEST(test_batches_of_one_user_leave_a_worker_for_others)
 {
     static struct outcome backlog[BACKLOG];
     const struct contract_owner other = open_two_contracts(state), busy = topic;
@@ -403,25 +403,4 @@ static void test_batches_of_one_user_leave_a_worker_for_others(void **state)
     for (size_t i = 0; i < BACKLOG; i++)
         assert_int_equal(await(&backlog[i]), 0);
     assert_int_equal(started, 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_id_must_be_a_live_version_of_the_subject),
-        TEST(test_payload_is_checked_by_its_own_version_with_every_codec),
-        TEST(test_only_the_first_errors_are_reported),
-        TEST(test_batches_keep_their_order_across_passes_and_catch_ups),
-        TEST(test_retry_of_stored_batch_is_a_duplicate_under_a_new_contract),
-        TEST(test_reused_id_selects_the_imported_schema),
-        TEST(test_pass_holds_only_some_of_many_large_schemas),
-        TEST(test_without_controller_only_undecided_records_must_retry),
-        cmocka_unit_test(test_shutdown_completes_running_and_waiting_checks),
-        TEST(test_batches_of_one_topic_leave_a_worker_for_others),
-        TEST(test_batches_of_one_user_leave_a_worker_for_others),
-        TEST(test_messages_of_one_owner_leave_a_worker_for_others),
-        TEST(test_invalid_settings_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

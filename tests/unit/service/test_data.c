@@ -8,11 +8,8 @@
 #include "proto/reserved_headers.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 7, TIMEOUT_MS = 5000, FOREVER_MS = 1000000, MAX_BYTES = 1 << 20, BATCH_RECORDS = 100 };
 
@@ -50,6 +47,8 @@ static int one_node(void **state)
     open_cluster(state, 1);
     return 0;
 }
+
+TEST_FIXTURE(one_node, local_nodes_tear_down);
 
 static int three_nodes(void **state)
 {
@@ -117,9 +116,8 @@ static void append(void)
     assert_int_equal(await(&a.outcome), 0);
 }
 
-static void test_produce_to_follower_is_redirected_with_leader_and_epoch(void **state)
+TEST_WITH(test_produce_to_follower_is_redirected_with_leader_and_epoch, three_nodes, local_nodes_tear_down)
 {
-    (void)state;
     struct append local, remote;
     start_append(&local, leader, partition);
     start_append(&remote, (leader + 1) % 3, partition);
@@ -148,9 +146,8 @@ static int admit(struct bytes *encoded, bool is_copy)
     return status;
 }
 
-static void test_migrated_record_with_any_header_can_be_produced_again(void **state)
+TEST(test_migrated_record_with_any_header_can_be_produced_again)
 {
-    (void)state;
     for (size_t i = 0; i < reserved_header_count; i++) {
         const struct reserved_header *row = &reserved_headers[i];
         const struct record_header header = {row->name, row->name_size, (const unsigned char *)"x", 1};
@@ -167,9 +164,8 @@ static void test_migrated_record_with_any_header_can_be_produced_again(void **st
     }
 }
 
-static void test_produce_to_missing_partition_fails(void **state)
+TEST(test_produce_to_missing_partition_fails)
 {
-    (void)state;
     struct append a;
     start_append(&a, 0, partition_id_by_name(&sessions[0], ACL_WRITE, "missing", 7, 0));
     assert_int_equal(await(&a.outcome), ERR_UNKNOWN_TOPIC);
@@ -178,9 +174,8 @@ static void test_produce_to_missing_partition_fails(void **state)
     assert_int_equal(a.call.partition.route.kind, ROUTE_UNKNOWN);
 }
 
-static void test_produce_requests_wait_in_order_while_node_is_at_capacity(void **state)
+TEST(test_produce_requests_wait_in_order_while_node_is_at_capacity)
 {
-    (void)state;
     enum { BATCHES = 5 };
     struct append a[BATCHES];
     for (unsigned i = 0; i < BATCHES; i++)
@@ -197,9 +192,8 @@ static void slow_down_disk(void)
     sim_disk_latency(cluster.hosts[0], 1500 * NS_PER_MS, 1500 * NS_PER_MS);
 }
 
-static void test_produce_fails_after_waiting_too_long_for_capacity(void **state)
+TEST(test_produce_fails_after_waiting_too_long_for_capacity)
 {
-    (void)state;
     struct append first, second;
     append();
     slow_down_disk();
@@ -211,9 +205,8 @@ static void test_produce_fails_after_waiting_too_long_for_capacity(void **state)
     await(&first.outcome);
 }
 
-static void test_waiting_batch_is_not_stored_after_cancellation(void **state)
+TEST(test_waiting_batch_is_not_stored_after_cancellation)
 {
-    (void)state;
     struct append first, canceled, last;
     append();
     sim_disk_latency(cluster.hosts[0], 20 * NS_PER_MS, 20 * NS_PER_MS);
@@ -294,9 +287,8 @@ static void assert_returns(struct read *r, unsigned batches)
     assert_int_equal(r->result.next_offset, batches * BATCH_RECORDS);
 }
 
-static void test_fetch_waits_until_min_bytes_are_available(void **state)
+TEST(test_fetch_waits_until_min_bytes_are_available)
 {
-    (void)state;
     struct read r;
     start_read(&r, 0, MAX_BYTES, 3 * batch.size, FOREVER_MS);
     for (unsigned i = 0; i < 3; i++) {
@@ -308,9 +300,8 @@ static void test_fetch_waits_until_min_bytes_are_available(void **state)
     assert_int_equal(sessions[0].service->fetch_waits, 1);
 }
 
-static void test_fetch_returns_available_records_at_its_deadline(void **state)
+TEST(test_fetch_returns_available_records_at_its_deadline)
 {
-    (void)state;
     struct read r;
     start_read(&r, 0, MAX_BYTES, 1, 500);
     assert_returns(&r, 0);
@@ -321,9 +312,8 @@ static void test_fetch_returns_available_records_at_its_deadline(void **state)
     assert_in_range(r.outcome.took_ms, 499, 502);
 }
 
-static void test_fetch_ignores_min_bytes_once_max_bytes_is_reached(void **state)
+TEST(test_fetch_ignores_min_bytes_once_max_bytes_is_reached)
 {
-    (void)state;
     struct read r;
     append();
     append();
@@ -331,9 +321,8 @@ static void test_fetch_ignores_min_bytes_once_max_bytes_is_reached(void **state)
     assert_returns(&r, 1);
 }
 
-static void test_expired_or_canceled_fetch_stops_waiting(void **state)
+TEST(test_expired_or_canceled_fetch_stops_waiting)
 {
-    (void)state;
     struct read expired, canceled;
     append();
     start_read(&expired, 0, MAX_BYTES, MAX_BYTES, FOREVER_MS);
@@ -362,9 +351,8 @@ static unsigned lose_majority(void)
 }
 
 /* A request that another node has relayed is not canceled when the node stops. */
-static void test_waiting_call_ends_when_node_stops(void **state)
+TEST_WITH(test_waiting_call_ends_when_node_stops, three_nodes, local_nodes_tear_down)
 {
-    (void)state;
     struct append a;
     unsigned node = lose_majority();
     start_append(&a, node, partition);
@@ -373,9 +361,8 @@ static void test_waiting_call_ends_when_node_stops(void **state)
     assert_int_equal(a.outcome.status, ERR_SHUTTING_DOWN);
 }
 
-static void test_call_in_flight_ends_when_node_stops(void **state)
+TEST_WITH(test_call_in_flight_ends_when_node_stops, three_nodes, local_nodes_tear_down)
 {
-    (void)state;
     struct append a;
     for (unsigned i = 0; i < 3; i++)
         if (i != leader)
@@ -386,9 +373,8 @@ static void test_call_in_flight_ends_when_node_stops(void **state)
     assert_int_not_equal(a.outcome.status, 0);
 }
 
-static void test_requests_wait_and_then_fail_when_partition_has_no_leader(void **state)
+TEST_WITH(test_requests_wait_and_then_fail_when_partition_has_no_leader, three_nodes, local_nodes_tear_down)
 {
-    (void)state;
     struct append a;
     struct read r;
     unsigned node = lose_majority();
@@ -408,9 +394,8 @@ static void fail_on_open(void *data, int status)
     fail_msg("a closed cursor reported status %d", status);
 }
 
-static void test_canceled_requests_stop_waiting_for_leader(void **state)
+TEST_WITH(test_canceled_requests_stop_waiting_for_leader, three_nodes, local_nodes_tear_down)
 {
-    (void)state;
     static const struct cursor_callbacks callbacks = {.opened = fail_on_open};
     struct read r;
     unsigned node = lose_majority();
@@ -424,29 +409,11 @@ static void test_canceled_requests_stop_waiting_for_leader(void **state)
     sim_run_for(cluster.sim, 2 * LEADER_WAIT_MS * NS_PER_MS);
 }
 
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_produce_to_follower_is_redirected_with_leader_and_epoch, three_nodes),
-        TEST(test_migrated_record_with_any_header_can_be_produced_again, one_node),
-        TEST(test_produce_to_missing_partition_fails, one_node),
-        TEST(test_produce_requests_wait_in_order_while_node_is_at_capacity, one_node),
-        TEST(test_produce_fails_after_waiting_too_long_for_capacity, one_node),
-        TEST(test_waiting_batch_is_not_stored_after_cancellation, one_node),
-        TEST(test_fetch_waits_until_min_bytes_are_available, one_node),
-        TEST(test_fetch_returns_available_records_at_its_deadline, one_node),
-        TEST(test_fetch_ignores_min_bytes_once_max_bytes_is_reached, one_node),
-        TEST(test_expired_or_canceled_fetch_stops_waiting, one_node),
-        TEST(test_waiting_call_ends_when_node_stops, three_nodes),
-        TEST(test_call_in_flight_ends_when_node_stops, three_nodes),
-        TEST(test_requests_wait_and_then_fail_when_partition_has_no_leader, three_nodes),
-        TEST(test_canceled_requests_stop_waiting_for_leader, three_nodes),
-    };
     bytes_init(&batch);
     make_batch(&batch, "a-value-of-about-thirty-bytes", BATCH_RECORDS, 1000);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     bytes_close(&batch);
     return failed;
 }

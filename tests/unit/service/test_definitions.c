@@ -54,21 +54,21 @@ static int await(struct call *c)
     return c->status;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, 1, NULL);
     admin = access_node_session(&node, LOCAL_NODES_ADMIN, "127.0.0.1:1");
     alice = access_node_session(&node, "alice", "127.0.0.1:2");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void allow(enum acl_operation operation, enum acl_resource resource, const char *name)
 {
@@ -89,9 +89,8 @@ static const struct metadata *metadata(void)
 
 /* ---- declaring ---- */
 
-static void test_declaring_again_compares_and_writes_nothing(void **state)
+TEST(test_declaring_again_compares_and_writes_nothing)
 {
-    (void)state;
     assert_int_equal(
         RUN(queue_declare, admin, QUEUE("q", WITH({"ttl", "1s"}), .declaration = DECLARATION(A))), 0);
     assert_true(call.req.created);
@@ -113,12 +112,11 @@ static void test_declaring_again_compares_and_writes_nothing(void **state)
     assert_int_equal(metadata_queues_version(metadata()), version);
 }
 
-static void test_racing_declarations_succeed_if_they_are_equivalent(void **state)
+TEST(test_racing_declarations_succeed_if_they_are_equivalent)
 {
     const struct queue_declaration *same = QUEUE("q", .declaration = DECLARATION(A));
     const struct queue_declaration *other = QUEUE("q", .declaration = DECLARATION(B));
     struct call first = {0}, second = {0};
-    (void)state;
     queue_declare(&admin, &first.req, same, on_done);
     queue_declare(&admin, &second.req, same, on_done);
     assert_int_equal(RUN(queue_declare, admin, other), ERR_DEFINITION_DIFFERS);
@@ -126,13 +124,12 @@ static void test_racing_declarations_succeed_if_they_are_equivalent(void **state
     assert_int_equal(first.req.queue_id, second.req.queue_id);
 }
 
-static void test_invalid_definitions_are_rejected(void **state)
+TEST(test_invalid_definitions_are_rejected)
 {
     uint8_t id[TOPIC_ID_SIZE];
     char long_name[QUEUE_NAME_MAX + 2] = "";
     const struct binding_meta bad_match = {
         "amq.headers", "q", false, "", &(struct record_header){"x-match", 7, NULL, 0}, 1};
-    (void)state;
     memset(long_name, 'n', QUEUE_NAME_MAX + 1);
     create_topic(&node.admin, "t", 1, 1, id);
     assert_int_equal(RUN(queue_declare, admin, QUEUE(long_name)), ERR_INVALID_ARGUMENT);
@@ -166,10 +163,9 @@ static void test_invalid_definitions_are_rejected(void **state)
     assert_int_equal(RUN(vhost_delete, admin, "/"), ERR_RESERVED_NAME);
 }
 
-static void test_private_topic_is_unknown_to_clients(void **state)
+TEST(test_private_topic_is_unknown_to_clients)
 {
     const struct topic_meta *topic;
-    (void)state;
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q")), 0);
     const uint8_t *id = metadata_queue(metadata(), "/", "q")->topic_id;
     assert_int_equal(view_find_routable_topic(&admin, metadata_topic_by_id(metadata(), id)->name, &topic),
@@ -180,12 +176,11 @@ static void test_private_topic_is_unknown_to_clients(void **state)
 
 /* ---- exclusive queues ---- */
 
-static void test_exclusive_name_is_free_as_soon_as_its_session_ends(void **state)
+TEST(test_exclusive_name_is_free_as_soon_as_its_session_ends)
 {
     const struct queue_declaration *pending = QUEUE("pending", .is_exclusive = true);
     struct session other = access_node_session(&node, LOCAL_NODES_ADMIN, "127.0.0.1:3");
     struct call canceled = {0};
-    (void)state;
     assert_int_equal(RUN(queue_declare, other, QUEUE("q", .is_exclusive = true)), 0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q", .is_exclusive = true)), ERR_QUEUE_LOCKED);
     assert_int_equal(RUN(queue_delete, admin, "/", "q"), ERR_QUEUE_LOCKED);
@@ -200,11 +195,10 @@ static void test_exclusive_name_is_free_as_soon_as_its_session_ends(void **state
     assert_null(metadata_queue(metadata(), "/", "pending"));
 }
 
-static void test_generated_queue_is_usable_by_its_creator_only(void **state)
+TEST(test_generated_queue_is_usable_by_its_creator_only)
 {
     char name[QUEUE_NAME_MAX + 1];
     struct session second = access_node_session(&node, "alice", "127.0.0.1:3");
-    (void)state;
     assert_int_equal(RUN(queue_declare, alice, QUEUE("", .is_exclusive = true)), ERR_QUEUE_DENIED);
     allow_prefix(ACL_CREATE, ACL_QUEUE, "amq.gen-");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("", .is_exclusive = true)), 0);
@@ -223,10 +217,9 @@ static void count_queue(void *data, const struct queue_meta *q)
     ++*(unsigned *)data;
 }
 
-static void test_each_operation_on_a_queue_needs_its_right(void **state)
+TEST(test_each_operation_on_a_queue_needs_its_right)
 {
     unsigned visible = 0;
-    (void)state;
     assert_int_equal(RUN(queue_declare, admin, QUEUE("q")), 0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("secret")), 0);
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q")), ERR_QUEUE_DENIED);
@@ -246,9 +239,8 @@ static void test_each_operation_on_a_queue_needs_its_right(void **state)
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q")), ERR_QUEUE_DENIED);
 }
 
-static void test_indirect_targets_need_the_right_to_write(void **state)
+TEST(test_indirect_targets_need_the_right_to_write)
 {
-    (void)state;
     allow(ACL_CREATE, ACL_QUEUE, "*");
     allow(ACL_CREATE, ACL_EXCHANGE, "*");
     allow(ACL_READ, ACL_QUEUE, "*");
@@ -269,7 +261,7 @@ static void test_indirect_targets_need_the_right_to_write(void **state)
         ERR_EXCHANGE_DENIED);
 }
 
-static void test_dead_letters_and_alternates_need_the_right_to_read_their_source(void **state)
+TEST(test_dead_letters_and_alternates_need_the_right_to_read_their_source)
 {
     static const struct queue_setting flows[] = {{"dead-letter-queue", "mine"},
                                                  {"dead-letter-exchange", "e"},
@@ -280,7 +272,6 @@ static void test_dead_letters_and_alternates_need_the_right_to_read_their_source
                                                  {"lease", "1s"},
                                                  {"consumer-timeout", "1s"}};
     const struct exchange_meta exchange = {"/", "source", EXCHANGE_DIRECT, .alternate = "e"};
-    (void)state;
     allow(ACL_CREATE, ACL_QUEUE, "*");
     allow(ACL_ALTER, ACL_QUEUE, "*");
     allow(ACL_WRITE, ACL_QUEUE, "*");
@@ -320,9 +311,8 @@ static void test_dead_letters_and_alternates_need_the_right_to_read_their_source
     assert_int_equal(RUN(queue_alter, alice, "/", "timed", SETTINGS({"rate", "1"})), ERR_QUEUE_DENIED);
 }
 
-static void test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write(void **state)
+TEST(test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write)
 {
-    (void)state;
     assert_int_equal(RUN(queue_declare, admin, QUEUE("own.dead")), 0);
     assert_int_equal(RUN(queue_declare, admin, QUEUE("read.dead")), 0);
     allow(ACL_ALL, ACL_QUEUE, "own");
@@ -343,9 +333,8 @@ static void test_existing_queue_with_the_default_dead_letter_name_needs_the_righ
     assert_int_equal(RUN(queue_declare, alice, QUEUE("read")), 0);
 }
 
-static void test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters(void **state)
+TEST(test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters)
 {
-    (void)state;
     allow_prefix(ACL_CREATE, ACL_QUEUE, "amq.gen-");
     allow(ACL_WRITE, ACL_EXCHANGE, "e");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("", WITH({"dead-letter-exchange", "e"}))),
@@ -354,11 +343,10 @@ static void test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters(vo
         RUN(queue_declare, alice, QUEUE("", WITH({"dead-letter-exchange", "e"}), .is_exclusive = true)), 0);
 }
 
-static void test_attaching_needs_a_right_on_the_topic_and_binding_does_not(void **state)
+TEST(test_attaching_needs_a_right_on_the_topic_and_binding_does_not)
 {
     const struct binding_meta binding = {"amq.direct", "q", .routing_key = "k"};
     uint8_t id[TOPIC_ID_SIZE];
-    (void)state;
     create_topic(&node.admin, "t", 1, 1, id);
     allow(ACL_CREATE, ACL_QUEUE, "q");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"topic", "t"}))), ERR_TOPIC_DENIED);
@@ -374,10 +362,9 @@ static void test_attaching_needs_a_right_on_the_topic_and_binding_does_not(void 
     assert_false(metadata_has_binding(metadata(), "/", &binding));
 }
 
-static void test_default_exchange_as_a_target_needs_the_right_to_write_to_all_queues(void **state)
+TEST(test_default_exchange_as_a_target_needs_the_right_to_write_to_all_queues)
 {
     const struct exchange_meta exchange = {"/", "e", EXCHANGE_DIRECT, .alternate = ""};
-    (void)state;
     allow_prefix(ACL_ALL, ACL_QUEUE, "q");
     allow(ACL_ALL, ACL_EXCHANGE, "*");
     assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"dead-letter-exchange", ""}))),
@@ -388,10 +375,9 @@ static void test_default_exchange_as_a_target_needs_the_right_to_write_to_all_qu
     assert_int_equal(RUN(exchange_declare, alice, &exchange), 0);
 }
 
-static void test_rule_for_one_virtual_host_does_not_reach_another(void **state)
+TEST(test_rule_for_one_virtual_host_does_not_reach_another)
 {
     const struct queue_declaration in_shop = {.vhost = "shop", .name = "q"};
-    (void)state;
     assert_int_equal(RUN(vhost_find, alice, "shop"), ERR_UNKNOWN_VHOST);
     assert_int_equal(RUN(vhost_create, alice, "shop"), ERR_CLUSTER_DENIED);
     assert_int_equal(RUN(vhost_create, admin, "shop"), 0);
@@ -403,26 +389,4 @@ static void test_rule_for_one_virtual_host_does_not_reach_another(void **state)
     assert_int_equal(RUN(vhost_delete, admin, "shop"), ERR_IN_USE);
     assert_int_equal(RUN(queue_delete, alice, "shop", "q"), 0);
     assert_int_equal(RUN(vhost_delete, admin, "shop"), 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_declaring_again_compares_and_writes_nothing),
-        TEST(test_racing_declarations_succeed_if_they_are_equivalent),
-        TEST(test_invalid_definitions_are_rejected),
-        TEST(test_private_topic_is_unknown_to_clients),
-        TEST(test_exclusive_name_is_free_as_soon_as_its_session_ends),
-        TEST(test_generated_queue_is_usable_by_its_creator_only),
-        TEST(test_each_operation_on_a_queue_needs_its_right),
-        TEST(test_indirect_targets_need_the_right_to_write),
-        TEST(test_dead_letters_and_alternates_need_the_right_to_read_their_source),
-        TEST(test_existing_queue_with_the_default_dead_letter_name_needs_the_right_to_write),
-        TEST(test_generated_exclusive_queue_needs_no_rule_to_have_dead_letters),
-        TEST(test_attaching_needs_a_right_on_the_topic_and_binding_does_not),
-        TEST(test_default_exchange_as_a_target_needs_the_right_to_write_to_all_queues),
-        TEST(test_rule_for_one_virtual_host_does_not_reach_another),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -101,25 +101,24 @@ static void reduce_capacity(void)
     cluster->metadata_log.space.capacity_bytes = CAPACITY_BYTES;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(filler, 'x', FILLER_BYTES);
     access_node_open(&node, 1, NULL);
     reduce_capacity();
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     access_node_close(&node);
     return 0;
 }
 
-static void test_tables_share_the_limit_even_after_a_restart(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_tables_share_the_limit_even_after_a_restart)
 {
-    (void)state;
     fill(add_schema, CAPACITY_BYTES / 4 * 3);
     local_nodes_stop_node(&node.cluster, 0, true);
     local_nodes_start_node(&node.cluster, 0);
@@ -128,9 +127,8 @@ static void test_tables_share_the_limit_even_after_a_restart(void **state)
     assert_int_equal(add_queue("q"), ERR_TOO_LARGE);
 }
 
-static void test_full_metadata_accepts_adjustments_and_then_only_deletions(void **state)
+TEST(test_full_metadata_accepts_adjustments_and_then_only_deletions)
 {
-    (void)state;
     assert_int_equal(add_queue("q"), 0);
     assert_int_equal(add_schema("s"), 0);
     fill(add_topic, CAPACITY_BYTES / 4 * 3);
@@ -150,14 +148,4 @@ static void test_full_metadata_accepts_adjustments_and_then_only_deletions(void 
     reduce_capacity();
     sim_run_for(node.cluster.sim, 5 * NS_PER_S);
     assert_int_equal(add_schema("s"), 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_tables_share_the_limit_even_after_a_restart),
-        TEST(test_full_metadata_accepts_adjustments_and_then_only_deletions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,13 @@
 /* Tests the patterns of policies, with PCRE2 as the reference. */
 #include "node/base/prng.h"
 #include "proto/queue/pattern.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/seed.h"
 #include <string.h>
 
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
+
+#include "tests/runner/c_test.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -29,7 +30,7 @@ static bool matches(const char *text, const char *name)
     return is_match;
 }
 
-static void test_patterns_of_real_installations_select_their_names(void **state)
+TEST(test_patterns_of_real_installations_select_their_names)
 {
     static const char *const cases[][3] = {
         {"^(?!amq\\.).*", "my.amq.q", "amq.gen-1"},
@@ -42,20 +43,18 @@ static void test_patterns_of_real_installations_select_their_names(void **state)
         {"celery@|\\breply\\b", "a.reply", "replying"},
         {"^a{b}$", "a{b}", "a"},
     };
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++)
         if (!matches(cases[i][0], cases[i][1]) || matches(cases[i][0], cases[i][2]))
             fail_msg("%s", cases[i][0]);
     assert_true(matches("", "any"));
 }
 
-static void test_unsupported_and_costly_patterns_are_rejected(void **state)
+TEST(test_unsupported_and_costly_patterns_are_rejected)
 {
     static const char *const cases[] = {"*",      "(a",    "a)",     "[a",          "a\\",        "(a)\\1",
                                         "a++",    "(?>a)", "(?R)",   "[[:alpha:]]", "a{,3}",      "a{3,2}",
                                         "a{256}", "[b-a]", "(*ANY)", "((a+)+)+$",   "(.*a*)*",    "^*",
                                         "\\p{L}", "a**",   "(?",     "(?<n>a)",     "(a{99}){99}"};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct error error = {0};
         if (pattern_create(cases[i], &error) != NULL || error.message[0] == '\0')
@@ -109,10 +108,9 @@ static unsigned compare(const struct pattern *ours, const pcre2_code *theirs, co
     return compared;
 }
 
-static void test_random_patterns_match_as_in_pcre2(void **state)
+TEST(test_random_patterns_match_as_in_pcre2)
 {
     unsigned compared = 0;
-    (void)state;
     prng_init(&generator, unit_seed());
     for (int i = 0; i < 5000; i++) {
         char text[100];
@@ -131,14 +129,4 @@ static void test_random_patterns_match_as_in_pcre2(void **state)
         pattern_destroy(ours);
     }
     assert_true(compared > 10000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_patterns_of_real_installations_select_their_names),
-        cmocka_unit_test(test_unsupported_and_costly_patterns_are_rejected),
-        cmocka_unit_test(test_random_patterns_match_as_in_pcre2),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,11 +6,9 @@
 #include "proto/error.h"
 #include "proto/util/thread.h"
 #include <malloc.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define PROTO3       "syntax='proto3';"
@@ -132,9 +130,8 @@ static void run_on_threads(const struct workload *w, unsigned count)
 }
 
 /* The build kind tsan turns a data race here into a failure. */
-static void test_threads_share_one_compiled_schema(void **state)
+TEST(test_threads_share_one_compiled_schema)
 {
-    (void)state;
     /* clang-format off */
     static const struct workload rows[] = {
         {SCHEMA_AVRO, 0,
@@ -159,9 +156,8 @@ static void test_threads_share_one_compiled_schema(void **state)
     }
 }
 
-static void test_deepest_input_fits_the_stack(void **state)
+TEST(test_deepest_input_fits_the_stack)
 {
-    (void)state;
     pthread_attr_t small; /* This has the effect of `ulimit -s 256`. */
     pthread_attr_init(&small);
     pthread_attr_setstacksize(&small, 256 << 10);
@@ -223,9 +219,8 @@ static size_t measure_full_cache(enum schema_type type, const struct text *text)
     return bytes;
 }
 
-static void test_cache_stays_within_its_memory(void **state)
+TEST(test_cache_stays_within_its_memory)
 {
-    (void)state;
     /* clang-format off */
     static const struct {
         enum schema_type type;
@@ -254,22 +249,10 @@ static void test_cache_stays_within_its_memory(void **state)
     }
 }
 
-static void test_schema_that_needs_too_much_memory_is_rejected(void **state)
+TEST(test_schema_that_needs_too_much_memory_is_rejected)
 {
-    (void)state;
     run_on_threads(
         &(struct workload){SCHEMA_JSON, ERR_INVALID_SCHEMA,
                            .schema = {"{'allOf':[", "{'pattern':'(?:[ab]c){900}'},", "{}]}", .count = 1000}},
         1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_threads_share_one_compiled_schema),
-        cmocka_unit_test(test_deepest_input_fits_the_stack),
-        cmocka_unit_test(test_cache_stays_within_its_memory),
-        cmocka_unit_test(test_schema_that_needs_too_much_memory_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -92,25 +92,24 @@ static void expect_result(size_t index, const char *part)
         fail_msg("'%s' lacks '%s'", last.results[index], part);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, 1, NULL);
     admin = access_node_session(&node, LOCAL_NODES_ADMIN, "127.0.0.1:1");
     add_schema("a", LONG);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     access_node_close(&node);
     return 0;
 }
 
-static void test_only_readable_subjects_are_used(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_only_readable_subjects_are_used)
 {
-    (void)state;
     struct session alice = access_node_session(&node, "alice", "127.0.0.1:2");
     add_schema("b", LONG);
     DECODE(admin, ITEM("\1\2", "b"), ITEM("\1\4", ""));
@@ -123,9 +122,8 @@ static void test_only_readable_subjects_are_used(void **state)
     expect_result(0, "b/1 1");
 }
 
-static void test_pages_of_two_users_take_turns(void **state)
+TEST(test_pages_of_two_users_take_turns)
 {
-    (void)state;
     enum { COUNT = 40 };
     static struct page pages[COUNT];
     struct session alice = access_node_session(&node, "alice", "127.0.0.1:2");
@@ -138,9 +136,8 @@ static void test_pages_of_two_users_take_turns(void **state)
     await(&pages[COUNT - 1].is_done);
 }
 
-static void test_bad_items_do_not_affect_others(void **state)
+TEST(test_bad_items_do_not_affect_others)
 {
-    (void)state;
     add_schema("nulls", NULLS);
     /* The first item is an array of 2^27 nulls. */
     DECODE(admin, ITEM("\2\x80\x80\x80\x80\1\0", ""), ITEM("\7", ""), ITEM("\1\2\2", ""), ITEM("\2\2\0", ""));
@@ -150,9 +147,8 @@ static void test_bad_items_do_not_affect_others(void **state)
     expect_result(3, "nulls/1 [null]");
 }
 
-static void test_output_of_a_page_is_limited(void **state)
+TEST(test_output_of_a_page_is_limited)
 {
-    (void)state;
     enum { HEADER = 9, LENGTH = DECODER_OUTPUT_MAX / 2 };
     static unsigned char data[HEADER + LENGTH];
     const struct decoder_item large = {data, sizeof(data), .preferred_subject = ""};
@@ -165,9 +161,8 @@ static void test_output_of_a_page_is_limited(void **state)
     expect_result(2, "\"y\"");
 }
 
-static void test_every_page_completes_after_cancellation_and_shutdown(void **state)
+TEST(test_every_page_completes_after_cancellation_and_shutdown)
 {
-    (void)state;
     enum { PAGES = DECODER_PAGES_MAX * 3 / 4 }; /* The user's share. */
     static struct page pages[PAGES];
     for (size_t i = 0; i < PAGES; i++) {
@@ -188,9 +183,8 @@ static void test_every_page_completes_after_cancellation_and_shutdown(void **sta
     assert_non_null(strstr(pages[PAGES - 1].results[0], "stopping"));
 }
 
-static void test_new_ids_are_found_and_known_ids_need_no_controller(void **state)
+TEST_WITH(test_new_ids_are_found_and_known_ids_need_no_controller, NULL, NULL)
 {
-    (void)state;
     struct session sessions[3];
     local_nodes_open_simulated(&node.cluster, 1, 3, NULL);
     for (size_t i = 0; i < 3; i++)
@@ -221,18 +215,4 @@ static void test_new_ids_are_found_and_known_ids_need_no_controller(void **state
         assert_int_equal(sim_now_ns(node.cluster.sim) - start_ns > NS_PER_S / 2, i == 0);
     }
     local_nodes_close(&node.cluster);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_only_readable_subjects_are_used),
-        TEST(test_pages_of_two_users_take_turns),
-        TEST(test_bad_items_do_not_affect_others),
-        TEST(test_output_of_a_page_is_limited),
-        TEST(test_every_page_completes_after_cancellation_and_shutdown),
-        cmocka_unit_test(test_new_ids_are_found_and_known_ids_need_no_controller),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -79,30 +79,29 @@ static int run(const struct session *session, const struct registry_request *req
     return await(&last);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, 1, NULL);
     admin = access_node_session(&node, LOCAL_NODES_ADMIN, "127.0.0.1:1");
     alice = access_node_session(&node, "alice", "127.0.0.1:2");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void allow(enum acl_operation operation, const char *subject)
 {
     access_node_add_rule(&node, alice_may(operation, ACL_SCHEMA, subject));
 }
 
-static void test_equal_schemas_share_an_id(void **state)
+TEST(test_equal_schemas_share_an_id)
 {
-    (void)state;
     YIELDS("a/1=1", REGISTER, "a", TEXT(INT));
     YIELDS("a/2=2", REGISTER, "a", TEXT(LONG));
     YIELDS("a/1=1", REGISTER, "a", TEXT(" " INT));
@@ -118,9 +117,8 @@ static void test_equal_schemas_share_an_id(void **state)
     FAILS(ERR_UNKNOWN_SCHEMA_SUBJECT, LIST_VERSIONS, "c");
 }
 
-static void test_invalid_requests_are_rejected(void **state)
+TEST(test_invalid_requests_are_rejected)
 {
-    (void)state;
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT("{"));
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT(INT), .schema.format = "XML");
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT(INT), USING("X", "missing", 1));
@@ -132,9 +130,8 @@ static void test_invalid_requests_are_rejected(void **state)
     REJECTS(INVALID_SETTING, SET_COMPATIBILITY, "a", .setting = "IMPORT");
 }
 
-static void test_each_level_checks_its_directions_and_versions(void **state)
+TEST(test_each_level_checks_its_directions_and_versions)
 {
-    (void)state;
     /* The candidate, LONG, can read INT but not FLOAT, and FLOAT but not INT can read it. */
     static const char *const subjects[] = {"int", "float", "int-first", "float-first"};
     static const char *const rows[][2] = {{"NONE", "++++"},
@@ -168,9 +165,8 @@ static void test_each_level_checks_its_directions_and_versions(void **state)
     assert_int_equal(last.problems, 0);
 }
 
-static void test_rejection_names_the_field_and_the_rule(void **state)
+TEST(test_rejection_names_the_field_and_the_rule)
 {
-    (void)state;
     OK(REGISTER, "a", TEXT(INT));
     FAILS(ERR_INCOMPATIBLE_SCHEMA, REGISTER, "a", TEXT(STRING));
     assert_non_null(strstr(last.text, "TYPE_MISMATCH at $.f"));
@@ -178,9 +174,8 @@ static void test_rejection_names_the_field_and_the_rule(void **state)
     assert_true(local_nodes_metric(&node.cluster, 0, "flotilla_schema_incompatible_total") == 2);
 }
 
-static void test_racing_registrations_are_checked_against_each_other(void **state)
+TEST(test_racing_registrations_are_checked_against_each_other)
 {
-    (void)state;
     struct call first = {0};
     first.registry.data = &first;
     registry_submit(&admin, &first.registry, REQUEST(REGISTER, "a", TEXT(INT)), on_done);
@@ -189,9 +184,8 @@ static void test_racing_registrations_are_checked_against_each_other(void **stat
     assert_true(local_nodes_metric(&node.cluster, 0, "flotilla_schema_conflicts_total") > 0);
 }
 
-static void test_references_resolve_in_every_format(void **state)
+TEST(test_references_resolve_in_every_format)
 {
-    (void)state;
     OK(REGISTER, "a", TEXT(INT));
     OK(REGISTER, "b", TEXT(RECORD("B", FIELD("R"))), USING("R", "a", REGISTRY_LATEST));
     YIELDS("b/1=2", LIST_REFERRERS, "a", .version = 1);
@@ -211,9 +205,8 @@ static void test_references_resolve_in_every_format(void **state)
            USING("p.proto", "p", 1));
 }
 
-static void test_chain_of_references_is_limited(void **state)
+TEST(test_chain_of_references_is_limited)
 {
-    (void)state;
     char name[16];
     OK(SET_COMPATIBILITY, NULL, .setting = "NONE");
     OK(REGISTER, "a", TEXT("\"int\""));
@@ -224,9 +217,8 @@ static void test_chain_of_references_is_limited(void **state)
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT("\"int\""), USING("last", "a", REGISTRY_LATEST));
 }
 
-static void test_deletion_is_soft_first(void **state)
+TEST(test_deletion_is_soft_first)
 {
-    (void)state;
     OK(REGISTER, "a", TEXT(INT));
     OK(REGISTER, "a", TEXT(LONG));
     REJECTS(NOT_SOFT_DELETED, DELETE_SUBJECT, "a", .permanent = true);
@@ -240,9 +232,8 @@ static void test_deletion_is_soft_first(void **state)
     FAILS(ERR_UNKNOWN_SCHEMA, READ_ID, NULL, .id = 1);
 }
 
-static void test_id_is_read_through_the_subjects_that_still_have_it(void **state)
+TEST(test_id_is_read_through_the_subjects_that_still_have_it)
 {
-    (void)state;
     OK(REGISTER, "b", TEXT(INT));
     OK(REGISTER, "a", TEXT(INT));
     OK(DELETE_SUBJECT, "a");
@@ -256,9 +247,8 @@ static void test_id_is_read_through_the_subjects_that_still_have_it(void **state
     YIELDS("b/1=1", READ_ID, "a", .id = 1);
 }
 
-static void test_import_keeps_ids_and_skips_the_check(void **state)
+TEST(test_import_keeps_ids_and_skips_the_check)
 {
-    (void)state;
     REJECTS(NOT_PERMITTED, REGISTER, "a", TEXT(INT), .id = 7);
     YIELDS("IMPORT", SET_MODE, "a", .setting = "import");
     YIELDS("a/3=7", REGISTER, "a", TEXT(INT), .id = 7, .version = 3);
@@ -274,9 +264,8 @@ static void test_import_keeps_ids_and_skips_the_check(void **state)
 #define BAD_DEFAULT RECORD("R", "{\"name\":\"f\",\"type\":\"int\",\"default\":null}")
 #define GROUP       "message M { optional group G = 1 {} }"
 
-static void test_import_keeps_schemas_that_registration_rejects(void **state)
+TEST(test_import_keeps_schemas_that_registration_rejects)
 {
-    (void)state;
     FAILS(ERR_INVALID_SCHEMA, REGISTER, "a", TEXT(BAD_DEFAULT));
     OK(SET_MODE, NULL, .setting = "IMPORT");
     YIELDS("a/1=7", REGISTER, "a", TEXT(BAD_DEFAULT), .id = 7);
@@ -297,9 +286,8 @@ static void test_import_keeps_schemas_that_registration_rejects(void **state)
     YIELDS("a/3=10", REGISTER, "a", TEXT(LONG));
 }
 
-static void test_each_operation_needs_its_right(void **state)
+TEST(test_each_operation_needs_its_right)
 {
-    (void)state;
     const struct {
         enum acl_operation right;
         const struct registry_request *request;
@@ -335,9 +323,8 @@ static void test_each_operation_needs_its_right(void **state)
     assert_int_equal(RUN(alice, SET_MODE, "a", .setting = "IMPORT"), ERR_CLUSTER_DENIED);
 }
 
-static void test_ids_lists_and_references_do_not_bypass_rights(void **state)
+TEST(test_ids_lists_and_references_do_not_bypass_rights)
 {
-    (void)state;
     const struct registry_request *indirect =
         REQUEST(REGISTER, "c", TEXT(RECORD("C", FIELD("B"))), USING("B", "b", 1));
     OK(REGISTER, "secret", TEXT(INT));
@@ -356,9 +343,8 @@ static void test_ids_lists_and_references_do_not_bypass_rights(void **state)
     assert_string_equal(last.summary, "b/1=2 secret/1=1");
 }
 
-static void test_unit_outlives_eviction_and_deletion(void **state)
+TEST(test_unit_outlives_eviction_and_deletion)
 {
-    (void)state;
     struct metrics metrics;
     struct schema_work work = {.steps_left = 1000};
     OK(REGISTER, "a", TEXT(INT));
@@ -382,9 +368,8 @@ static void test_unit_outlives_eviction_and_deletion(void **state)
     }
 }
 
-static void test_operations_of_two_users_take_turns(void **state)
+TEST(test_operations_of_two_users_take_turns)
 {
-    (void)state;
     enum { COUNT = 100 };
     static struct call calls[COUNT];
     OK(REGISTER, "a", TEXT(INT));
@@ -398,9 +383,8 @@ static void test_operations_of_two_users_take_turns(void **state)
     assert_int_equal(await(&calls[COUNT - 1]), 0);
 }
 
-static void test_every_operation_completes_under_overload_and_shutdown(void **state)
+TEST(test_every_operation_completes_under_overload_and_shutdown)
 {
-    (void)state;
     enum { COUNT = 1100 };
     static struct call calls[COUNT];
     size_t overloaded = 0, stopped = 0;
@@ -418,9 +402,8 @@ static void test_every_operation_completes_under_overload_and_shutdown(void **st
     assert_true(overloaded > 0 && stopped > 0);
 }
 
-static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
+TEST_WITH(test_nodes_see_each_others_changes_and_read_ids_alone, NULL, NULL)
 {
-    (void)state;
     struct session sessions[3];
     local_nodes_open_simulated(&node.cluster, 1, 3, NULL);
     for (size_t i = 0; i < 3; i++)
@@ -448,29 +431,4 @@ static void test_nodes_see_each_others_changes_and_read_ids_alone(void **state)
     FAILS(ERR_OVERLOADED, READ_ID, NULL, .id = 8);
     OK(READ_ID, NULL, .id = 7);
     local_nodes_close(&node.cluster);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_equal_schemas_share_an_id),
-        TEST(test_invalid_requests_are_rejected),
-        TEST(test_each_level_checks_its_directions_and_versions),
-        TEST(test_rejection_names_the_field_and_the_rule),
-        TEST(test_racing_registrations_are_checked_against_each_other),
-        TEST(test_references_resolve_in_every_format),
-        TEST(test_chain_of_references_is_limited),
-        TEST(test_deletion_is_soft_first),
-        TEST(test_id_is_read_through_the_subjects_that_still_have_it),
-        TEST(test_import_keeps_ids_and_skips_the_check),
-        TEST(test_import_keeps_schemas_that_registration_rejects),
-        TEST(test_each_operation_needs_its_right),
-        TEST(test_ids_lists_and_references_do_not_bypass_rights),
-        TEST(test_unit_outlives_eviction_and_deletion),
-        TEST(test_operations_of_two_users_take_turns),
-        TEST(test_every_operation_completes_under_overload_and_shutdown),
-        cmocka_unit_test(test_nodes_see_each_others_changes_and_read_ids_alone),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

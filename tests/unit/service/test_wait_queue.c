@@ -2,14 +2,11 @@
 #include "node/service/wait_queue.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAITERS = 4, GROUP = 7, OTHER_GROUP = 8 };
 
@@ -68,6 +65,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void add_all(struct fixture *f)
 {
     for (unsigned i = 0; i < WAITERS; i++)
@@ -91,7 +90,7 @@ static void elect_leader(struct fixture *f)
         assert_true(f->waiters[i].is_served);
 }
 
-static void test_ordered_request_is_not_retried_while_earlier_one_waits(void **state)
+TEST(test_ordered_request_is_not_retried_while_earlier_one_waits)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -103,7 +102,7 @@ static void test_ordered_request_is_not_retried_while_earlier_one_waits(void **s
     assert_string_equal(f->retried, "abcd");
 }
 
-static void test_unordered_request_is_retried_while_earlier_one_waits(void **state)
+TEST(test_unordered_request_is_retried_while_earlier_one_waits)
 {
     struct fixture *f = *state;
     f->waiters[2].waiter.ordered = false;
@@ -115,7 +114,7 @@ static void test_unordered_request_is_retried_while_earlier_one_waits(void **sta
 }
 
 /* A call that its partition rejected can enter the queue after calls that arrived later. */
-static void test_requests_are_retried_in_arrival_order_even_if_queued_out_of_order(void **state)
+TEST(test_requests_are_retried_in_arrival_order_even_if_queued_out_of_order)
 {
     struct fixture *f = *state;
     for (unsigned i = WAITERS; i-- > 0;)
@@ -129,7 +128,7 @@ static void test_requests_are_retried_in_arrival_order_even_if_queued_out_of_ord
     assert_string_equal(f->retried, "abcd");
 }
 
-static void test_second_request_is_retried_after_first_is_removed(void **state)
+TEST(test_second_request_is_retried_after_first_is_removed)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -141,7 +140,7 @@ static void test_second_request_is_retried_after_first_is_removed(void **state)
     assert_string_equal(f->retried, "bcd");
 }
 
-static void test_waking_one_partition_retries_only_its_requests(void **state)
+TEST(test_waking_one_partition_retries_only_its_requests)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -154,7 +153,7 @@ static void test_waking_one_partition_retries_only_its_requests(void **state)
 }
 
 /* Each call waits for a different partition, as after the failure of a node that led all of them. */
-static void test_retries_are_less_frequent_when_thousands_of_partitions_wait(void **state)
+TEST(test_retries_are_less_frequent_when_thousands_of_partitions_wait)
 {
     struct fixture *f = *state;
     enum { MANY = 4000 };
@@ -170,19 +169,4 @@ static void test_retries_are_less_frequent_when_thousands_of_partitions_wait(voi
     for (unsigned i = 0; i < MANY; i++)
         wait_queue_remove(&many[i].waiter);
     free(many);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_ordered_request_is_not_retried_while_earlier_one_waits),
-        TEST(test_unordered_request_is_retried_while_earlier_one_waits),
-        TEST(test_requests_are_retried_in_arrival_order_even_if_queued_out_of_order),
-        TEST(test_second_request_is_retried_after_first_is_removed),
-        TEST(test_waking_one_partition_retries_only_its_requests),
-        TEST(test_retries_are_less_frequent_when_thousands_of_partitions_wait),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

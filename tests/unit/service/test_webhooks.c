@@ -3,12 +3,10 @@
 #include "node/service/webhooks/mapping.h"
 #include "proto/reserved_headers.h"
 #include <ctype.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -24,9 +22,8 @@ static struct bytes write_headers(const struct record_header *headers, size_t co
     return out;
 }
 
-static void test_message_cannot_inject_headers(void **state)
+TEST(test_message_cannot_inject_headers)
 {
-    (void)state;
     const struct record_header headers[] = {HEADER("Host", "evil"), HEADER("a:\r\nb", "\0% \xff "),
                                             HEADER("content-type", "x\r\nwebhook-id: 1"),
                                             HEADER("content-type", "y")};
@@ -43,9 +40,8 @@ static void test_message_cannot_inject_headers(void **state)
 }
 
 /* HTTP ignores the case of a name, and many servers turn its hyphens and periods into underscores. */
-static void test_other_spelling_of_a_reserved_header_is_omitted(void **state)
+TEST(test_other_spelling_of_a_reserved_header_is_omitted)
 {
-    (void)state;
     for (const struct reserved_header *row = reserved_headers; row < reserved_headers + reserved_header_count;
          row++) {
         const struct record_header exact = {.key = row->name, .key_size = row->name_size};
@@ -69,9 +65,8 @@ static void test_other_spelling_of_a_reserved_header_is_omitted(void **state)
     }
 }
 
-static void test_headers_beyond_limits_are_counted(void **state)
+TEST(test_headers_beyond_limits_are_counted)
 {
-    (void)state;
     static const unsigned char zeros[WEBHOOK_HEADER_BYTES_MAX / 2];
     struct record_header headers[WEBHOOK_HEADERS_MAX + 3] = {{"large", 5, zeros, sizeof(zeros)}};
     for (size_t i = 1; i < WEBHOOK_HEADERS_MAX + 3; i++)
@@ -82,9 +77,8 @@ static void test_headers_beyond_limits_are_counted(void **state)
     bytes_close(&out);
 }
 
-static void test_status_selects_outcome_and_delay(void **state)
+TEST(test_status_selects_outcome_and_delay)
 {
-    (void)state;
     static const struct {
         unsigned status;
         int64_t retry_after_s;
@@ -103,9 +97,8 @@ static void test_status_selects_outcome_and_delay(void **state)
     }
 }
 
-static void test_ticket_is_useless_to_another_user(void **state)
+TEST(test_ticket_is_useless_to_another_user)
 {
-    (void)state;
     struct ticket ticket;
     struct result_address own, other;
     char text[TICKET_LENGTH + 1];
@@ -118,9 +111,8 @@ static void test_ticket_is_useless_to_another_user(void **state)
     assert_string_not_equal(own.id, other.id);
 }
 
-static void test_longest_result_address_fits_reply_to(void **state)
+TEST(test_longest_result_address_fits_reply_to)
 {
-    (void)state;
     struct result_address address = {.queue_id = 0xffffffffffff, .expires_ms = 0xffffffffffff}, parsed;
     char text[QUEUE_NAME_MAX + 1];
     memset(address.id, 'a', REQUEST_ID_LENGTH);
@@ -141,17 +133,4 @@ static void test_longest_result_address_fits_reply_to(void **state)
     assert_true(result_address_parse(text, strlen(text), &parsed));
     assert_int_equal(parsed.target_id, address.target_id);
     assert_int_equal(parsed.proof, 7);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_message_cannot_inject_headers),
-        cmocka_unit_test(test_other_spelling_of_a_reserved_header_is_omitted),
-        cmocka_unit_test(test_headers_beyond_limits_are_counted),
-        cmocka_unit_test(test_status_selects_outcome_and_delay),
-        cmocka_unit_test(test_ticket_is_useless_to_another_user),
-        cmocka_unit_test(test_longest_result_address_fits_reply_to),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,12 +13,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/message_text.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define PEER    "10.0.0.7:4000"
 #define DROPPED "flotilla_audit_events_dropped_total{destination=\"file\"}"
@@ -68,19 +66,17 @@ static void call_kafka(int16_t key, int16_t version, const char *text, void *res
 
 /* ---- decisions ---- */
 
-static void test_session_without_login_is_denied_despite_matching_rules(void **state)
+TEST(test_session_without_login_is_denied_despite_matching_rules)
 {
     const struct session anonymous = access_node_session(&node, NULL, PEER);
-    (void)state;
     access_node_add_rule(&node, (struct acl){ACL_TOPIC, ACL_LITERAL, "*", "User:*", "*", ACL_ALL, ACL_ALLOW});
     strcpy(node.cluster.nodes[0]->config.security.super_users, LOCAL_NODES_ADMIN ";" SESSION_ANONYMOUS);
     assert_int_equal(authorize(&anonymous, ACL_READ, ACL_TOPIC, "orders"), ERR_TOPIC_DENIED);
     assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);
 }
 
-static void test_super_user_must_match_a_whole_entry(void **state)
+TEST(test_super_user_must_match_a_whole_entry)
 {
-    (void)state;
     strcpy(node.cluster.nodes[0]->config.security.super_users, "admin;;CN=ops,O=example;root");
     assert_true(authorize_is_super_user(&alice.service->sessions, "admin"));
     assert_true(authorize_is_super_user(&alice.service->sessions, "CN=ops,O=example"));
@@ -91,9 +87,8 @@ static void test_super_user_must_match_a_whole_entry(void **state)
     assert_false(authorize_is_super_user(&alice.service->sessions, ""));
 }
 
-static void test_rules_allow_nothing_until_the_node_is_ready(void **state)
+TEST(test_rules_allow_nothing_until_the_node_is_ready)
 {
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     client_close(&node.admin);
     local_nodes_stop_node(&node.cluster, 0, true);
@@ -106,11 +101,10 @@ static void test_rules_allow_nothing_until_the_node_is_ready(void **state)
     assert_int_equal(count_audited("has not loaded", "orders"), 1);
 }
 
-static void test_internal_topic_needs_a_super_user_or_its_own_rule(void **state)
+TEST(test_internal_topic_needs_a_super_user_or_its_own_rule)
 {
     const struct session admin = access_node_session(&node, LOCAL_NODES_ADMIN, PEER);
     struct kafka_fetch_response response;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_TOPIC, "*"));
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_CLUSTER, ACL_CLUSTER_NAME));
     assert_int_equal(authorize_operations(&alice, ACL_TOPIC, OFFSETS_TOPIC),
@@ -125,7 +119,7 @@ static void test_internal_topic_needs_a_super_user_or_its_own_rule(void **state)
                      1 << ACL_READ | 1 << ACL_DESCRIBE | 1 << ACL_DESCRIBE_CONFIGS);
 }
 
-static void test_host_of_a_rule_matches_every_form_of_the_address(void **state)
+TEST(test_host_of_a_rule_matches_every_form_of_the_address)
 {
     static const struct {
         const char *peer;
@@ -135,7 +129,6 @@ static void test_host_of_a_rule_matches_every_form_of_the_address(void **state)
                  {"[fd00::7]:1", true},
                  {"10.0.0.70:1", false},
                  {"[fd00::70]:1", false}};
-    (void)state;
     access_node_add_rule(
         &node, (struct acl){ACL_GROUP, ACL_LITERAL, "g", "User:alice", "10.0.0.7", ACL_READ, ACL_ALLOW});
     access_node_add_rule(
@@ -152,9 +145,8 @@ static void test_host_of_a_rule_matches_every_form_of_the_address(void **state)
 
 /* ---- metrics and the audit log ---- */
 
-static void test_permissive_mode_records_a_denial_without_applying_it(void **state)
+TEST(test_permissive_mode_records_a_denial_without_applying_it)
 {
-    (void)state;
     set_mode(ACCESS_PERMISSIVE);
     assert_int_equal(authorize(&alice, ACL_WRITE, ACL_TOPIC, "orders"), 0);
     assert_true(authorize_permits(&alice, ACL_WRITE, ACL_TOPIC, "orders"));
@@ -163,12 +155,11 @@ static void test_permissive_mode_records_a_denial_without_applying_it(void **sta
     assert_int_equal(count_audited("\"denied\"", "not enforced"), 1);
 }
 
-static void test_audit_has_every_denial_and_the_first_allowed_use(void **state)
+TEST(test_audit_has_every_denial_and_the_first_allowed_use)
 {
     enum { TOPICS = 500, ROUNDS = 3 };
     const struct session other = access_node_session(&node, "alice", PEER);
     char name[32];
-    (void)state;
     access_node_add_rule(
         &node, (struct acl){ACL_TOPIC, ACL_PREFIXED, "many-", "User:alice", "*", ACL_READ, ACL_ALLOW});
     for (unsigned i = 0; i < ROUNDS * TOPICS; i++) {
@@ -186,10 +177,9 @@ static void test_audit_has_every_denial_and_the_first_allowed_use(void **state)
     assert_int_equal(metric("flotilla_access_denied_total"), ROUNDS);
 }
 
-static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state)
+TEST(test_audit_has_a_later_use_if_the_first_one_was_dropped)
 {
     char name[32];
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, ACL_WILDCARD));
     limit_override(node.cluster.nodes[0]->env, LIMIT_AUDIT_BUFFER_BYTES, 64 * 1024);
     for (unsigned i = 0; i < 1000; i++) { /* This fills alice's share of the buffer. */
@@ -205,9 +195,8 @@ static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state
     assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"name\":\"orders\""), 1);
 }
 
-static void test_audit_has_one_use_for_the_requests_of_a_client_without_a_connection(void **state)
+TEST(test_audit_has_one_use_for_the_requests_of_a_client_without_a_connection)
 {
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     for (unsigned i = 0; i < 10; i++) {
         struct session request = access_node_session(&node, "alice", i % 2 == 0 ? PEER : "10.0.0.8:1");
@@ -217,9 +206,8 @@ static void test_audit_has_one_use_for_the_requests_of_a_client_without_a_connec
     assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"orders\""), 2);
 }
 
-static void test_audit_topic_needs_a_rule_that_names_it_and_only_for_reading(void **state)
+TEST(test_audit_topic_needs_a_rule_that_names_it_and_only_for_reading)
 {
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_TOPIC, ACL_WILDCARD));
     assert_false(authorize_permits(&alice, ACL_READ, ACL_TOPIC, AUDIT_TOPIC));
     access_node_add_rule(
@@ -237,9 +225,8 @@ static void expect_success(struct registry_call *req, const struct registry_resu
     assert_int_equal(result->status, 0);
 }
 
-static void test_audit_has_a_schema_only_when_it_is_new(void **state)
+TEST(test_audit_has_a_schema_only_when_it_is_new)
 {
-    (void)state;
     const struct registry_request request = {REGISTRY_REGISTER, "s",
                                              .schema = {.text = "\"int\"", .size = 5}};
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_SCHEMA, "s"));
@@ -251,9 +238,8 @@ static void test_audit_has_a_schema_only_when_it_is_new(void **state)
     assert_int_equal(count_audited("\"alice\"", "\"name\":\"s\",\"detail\":\"version=1 id=1\""), 1);
 }
 
-static void test_audit_has_the_outcome_of_changes(void **state)
+TEST(test_audit_has_the_outcome_of_changes)
 {
-    (void)state;
     access_node_commit(&node, "g", orders);
     (void)client_run(&node.admin, NULL, "alterTopic",
                      "{'topic': 'orders', 'partitions': 2, 'settings': {'retention.ms': '60000'}}");
@@ -287,10 +273,9 @@ static void expect_explanation(struct access_request request, bool allowed, cons
     assert_int_equal(explanation.denied_by_rule, !allowed && strstr(reason, "a rule denies") != NULL);
 }
 
-static void test_explanation_names_the_cause(void **state)
+TEST(test_explanation_names_the_cause)
 {
     const struct access_request read = {"alice", NULL, ACL_READ, ACL_TOPIC, "orders", NULL};
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
     access_node_add_rule(&node,
                          (struct acl){ACL_GROUP, ACL_PREFIXED, "g", "User:*", "10.0.0.9", ACL_ALL, ACL_DENY});
@@ -319,7 +304,7 @@ static void test_explanation_names_the_cause(void **state)
     expect_explanation(read, true, "access-control is off on this node, so every request is allowed");
 }
 
-static void test_explanation_rejects_invalid_requests(void **state)
+TEST(test_explanation_rejects_invalid_requests)
 {
     static const struct access_request requests[] = {
         {NULL, NULL, ACL_ALL, ACL_TOPIC, "orders", NULL},
@@ -327,7 +312,6 @@ static void test_explanation_rejects_invalid_requests(void **state)
         {NULL, NULL, ACL_READ, ACL_TOPIC, "", NULL},
         {NULL, "example.org", ACL_READ, ACL_TOPIC, "orders", NULL}};
     struct access_explanation explanation;
-    (void)state;
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++)
         assert_int_equal(authorize_explain(&alice, &requests[i], &explanation), ERR_INVALID_ARGUMENT);
 }
@@ -357,9 +341,8 @@ static int16_t produce_transactional(const char *fields)
 
 /* Lesson: a broker derived the required rights from the request's fields, so a crafted batch in an ordinary
  * request passed without the right to its transactional id (CVE-2018-17196). */
-static void test_transactional_batch_needs_its_id_even_if_the_request_has_none(void **state)
+TEST(test_transactional_batch_needs_its_id_even_if_the_request_has_none)
 {
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TRANSACTIONAL_ID, "mine"));
     assert_int_equal(produce_transactional(""), KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
@@ -369,12 +352,11 @@ static void test_transactional_batch_needs_its_id_even_if_the_request_has_none(v
     assert_int_equal(read_back(&node.admin, orders, 0, 0, "r"), 0);
 }
 
-static void test_denied_produce_without_acks_appends_nothing(void **state)
+TEST(test_denied_produce_without_acks_appends_nothing)
 {
     struct client native;
     struct bytes batch;
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
-    (void)state;
     bytes_init(&batch);
     make_batch(&batch, "denied", 1, 0);
     kafka_client_send_batch(&kafka, 9, "orders", &batch, 0);
@@ -392,10 +374,9 @@ static void test_denied_produce_without_acks_appends_nothing(void **state)
 
 /* Lesson: a broker took a fetch with a replica id for one from another broker, and did not require the right
  * to read (CVE-2018-1288). */
-static void test_fetch_with_a_replica_id_needs_the_right_to_read(void **state)
+TEST(test_fetch_with_a_replica_id_needs_the_right_to_read)
 {
     struct kafka_fetch_response response;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_CLUSTER, ACL_CLUSTER_NAME));
     call_kafka(KAFKA_API_FETCH, 12, "replica_id=2 topics.topic=orders topics.partitions.partition=0",
                &response);
@@ -403,13 +384,12 @@ static void test_fetch_with_a_replica_id_needs_the_right_to_read(void **state)
                      KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED);
 }
 
-static void test_authorized_operations_are_those_of_the_user(void **state)
+TEST(test_authorized_operations_are_those_of_the_user)
 {
     struct kafka_metadata_response metadata;
     struct kafka_describe_groups_response groups;
     static const char request[] =
         "topics.name=orders include_topic_authorized_operations=1 include_cluster_authorized_operations=1";
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     access_node_add_rule(&node, alice_may(ACL_DELETE, ACL_GROUP, "g"));
     access_node_add_rule(&node, alice_may(ACL_ALTER_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME));
@@ -424,10 +404,9 @@ static void test_authorized_operations_are_those_of_the_user(void **state)
     assert_int_equal(groups.groups.items[0].authorized_operations, 1 << ACL_DELETE | 1 << ACL_DESCRIBE);
 }
 
-static void test_created_topic_is_reported_without_settings_unless_they_may_be_described(void **state)
+TEST(test_created_topic_is_reported_without_settings_unless_they_may_be_described)
 {
     struct kafka_create_topics_response response;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_CREATE, ACL_TOPIC, "new"));
     call_kafka(KAFKA_API_CREATE_TOPICS, 7,
                "topics.name=new topics.num_partitions=1 topics.replication_factor=1", &response);
@@ -441,20 +420,18 @@ static void on_controlled(struct admin_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_node_control_from_another_machine_is_rejected_even_for_a_super_user(void **state)
+TEST(test_node_control_from_another_machine_is_rejected_even_for_a_super_user)
 {
     const struct session admin = access_node_session(&node, LOCAL_NODES_ADMIN, PEER);
     int status = 0;
     struct admin_req req = {.data = &status};
-    (void)state;
     admin_control_node(&admin, &req, &(struct node_control){.log_level = "error"}, on_controlled);
     sim_run_for(node.cluster.sim, NS_PER_S);
     assert_int_equal(status, ERR_PERMISSION);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     arena_init(&arena, ARENA_BYTES);
     access_node_open(&node, unit_seed(), NULL);
     create_topic(&node.admin, "orders", 1, 1, orders);
@@ -463,40 +440,12 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     kafka_client_close(&kafka);
     access_node_close(&node);
     arena_close(&arena);
     return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_session_without_login_is_denied_despite_matching_rules),
-        TEST(test_super_user_must_match_a_whole_entry),
-        TEST(test_rules_allow_nothing_until_the_node_is_ready),
-        TEST(test_internal_topic_needs_a_super_user_or_its_own_rule),
-        TEST(test_host_of_a_rule_matches_every_form_of_the_address),
-        TEST(test_permissive_mode_records_a_denial_without_applying_it),
-        TEST(test_audit_has_every_denial_and_the_first_allowed_use),
-        TEST(test_audit_has_a_later_use_if_the_first_one_was_dropped),
-        TEST(test_audit_has_one_use_for_the_requests_of_a_client_without_a_connection),
-        TEST(test_audit_topic_needs_a_rule_that_names_it_and_only_for_reading),
-        TEST(test_audit_has_a_schema_only_when_it_is_new),
-        TEST(test_audit_has_the_outcome_of_changes),
-        TEST(test_explanation_names_the_cause),
-        TEST(test_explanation_rejects_invalid_requests),
-        TEST(test_transactional_batch_needs_its_id_even_if_the_request_has_none),
-        TEST(test_denied_produce_without_acks_appends_nothing),
-        TEST(test_fetch_with_a_replica_id_needs_the_right_to_read),
-        TEST(test_authorized_operations_are_those_of_the_user),
-        TEST(test_created_topic_is_reported_without_settings_unless_they_may_be_described),
-        TEST(test_node_control_from_another_machine_is_rejected_even_for_a_super_user),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_FIXTURE(set_up, tear_down);

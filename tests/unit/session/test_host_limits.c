@@ -4,10 +4,8 @@
 #include "proto/util/units.h"
 #include <pthread.h>
 #include <sched.h>
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { THREADS = 4, ROUNDS = 500, MAX_CONNECTIONS = 640, BYTES_PER_S = 1000 };
 
@@ -44,9 +42,8 @@ static void *work(void *data)
     return NULL;
 }
 
-static void test_concurrent_cores_get_the_configured_limits_once(void **state)
+TEST(test_concurrent_cores_get_the_configured_limits_once)
 {
-    (void)state;
     static struct worker workers[THREADS];
     struct env *env = env_uv_create(1);
     struct host_limits *limits = host_limits_create(env);
@@ -69,11 +66,4 @@ static void test_concurrent_cores_get_the_configured_limits_once(void **state)
     assert_int_equal(host_limits_connections(limits), 0);
     host_limits_unref(limits);
     env_destroy(env);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_concurrent_cores_get_the_configured_limits_once)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

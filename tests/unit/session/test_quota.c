@@ -4,13 +4,11 @@
 #include "proto/batch.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SECOND ((uint64_t)1000000000)
 
@@ -23,9 +21,8 @@ static uint32_t charge(struct quota *q, uint64_t now_ns, const char *id, uint64_
     return quota_charge(q, now_ns, id, strlen(id), RATE, bytes);
 }
 
-static void test_disabled_quota_delays_no_client(void **state)
+TEST(test_disabled_quota_delays_no_client)
 {
-    (void)state;
     struct quota q;
     quota_init(&q);
     assert_int_equal(quota_charge(&q, SECOND, "a", 1, 0, UINT32_MAX), 0);
@@ -35,9 +32,8 @@ static void test_disabled_quota_delays_no_client(void **state)
     quota_close(&q);
 }
 
-static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
+TEST(test_quota_delays_only_bytes_beyond_one_second_burst)
 {
-    (void)state;
     struct quota q;
     quota_init(&q);
     assert_int_equal(quota_burst_bytes(RATE), RATE);
@@ -50,9 +46,8 @@ static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
     quota_close(&q);
 }
 
-static void test_long_term_throughput_matches_quota(void **state)
+TEST(test_long_term_throughput_matches_quota)
 {
-    (void)state;
     struct quota q;
     uint64_t now_ns = 10 * SECOND, moved = 0;
     quota_init(&q);
@@ -62,9 +57,8 @@ static void test_long_term_throughput_matches_quota(void **state)
     quota_close(&q);
 }
 
-static void test_quota_caps_each_delay_and_keeps_remaining_debt(void **state)
+TEST(test_quota_caps_each_delay_and_keeps_remaining_debt)
 {
-    (void)state;
     struct quota q;
     quota_init(&q);
     assert_int_equal(charge(&q, SECOND, "a", 26 * RATE), QUOTA_WAIT_MAX_MS);
@@ -74,9 +68,8 @@ static void test_quota_caps_each_delay_and_keeps_remaining_debt(void **state)
     quota_close(&q);
 }
 
-static void test_quota_is_tracked_per_client_id(void **state)
+TEST(test_quota_is_tracked_per_client_id)
 {
-    (void)state;
     struct quota q;
     quota_init(&q);
     assert_int_equal(charge(&q, SECOND, "a", 3 * RATE), 2000);
@@ -87,9 +80,8 @@ static void test_quota_is_tracked_per_client_id(void **state)
     quota_close(&q);
 }
 
-static void test_quota_limits_tracked_clients_and_id_length(void **state)
+TEST(test_quota_limits_tracked_clients_and_id_length)
 {
-    (void)state;
     struct quota q;
     char id[QUOTA_ID_MAX + 45];
     quota_init(&q);
@@ -107,9 +99,8 @@ static void test_quota_limits_tracked_clients_and_id_length(void **state)
     quota_close(&q);
 }
 
-static void test_remaining_wait_shrinks_with_higher_rate_and_stays_with_lower_rate(void **state)
+TEST(test_remaining_wait_shrinks_with_higher_rate_and_stays_with_lower_rate)
 {
-    (void)state;
     struct quota q;
     quota_init(&q);
     assert_int_equal(charge(&q, SECOND, "a", 9 * RATE), 8000);
@@ -209,9 +200,8 @@ static uint64_t elapsed_ms(uint64_t since_ns)
     return (env_clock_ns(cluster.env) - since_ns) / 1000000;
 }
 
-static void test_produce_over_quota_succeeds_and_delays_next_request(void **state)
+TEST_WITH(test_produce_over_quota_succeeds_and_delays_next_request, setup, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c;
     open_client(&c);
     kafka_client_ensure_topic(&c, topic_name);
@@ -224,9 +214,8 @@ static void test_produce_over_quota_succeeds_and_delays_next_request(void **stat
     kafka_client_close(&c);
 }
 
-static void test_acks_0_produce_delays_next_request_when_over_quota(void **state)
+TEST_WITH(test_acks_0_produce_delays_next_request_when_over_quota, setup, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c;
     open_client(&c);
     kafka_client_ensure_topic(&c, topic_name);
@@ -237,9 +226,8 @@ static void test_acks_0_produce_delays_next_request_when_over_quota(void **state
     kafka_client_close(&c);
 }
 
-static void test_fetch_size_is_limited_to_one_second_of_quota(void **state)
+TEST_WITH(test_fetch_size_is_limited_to_one_second_of_quota, setup, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c;
     struct kafka_fetch_response response;
     open_client(&c);
@@ -258,10 +246,9 @@ static void test_fetch_size_is_limited_to_one_second_of_quota(void **state)
 }
 
 /* The client ignores throttle_time_ms and always has another request in flight. */
-static void test_client_ignoring_throttle_time_is_held_to_its_rate(void **state)
+TEST_WITH(test_client_ignoring_throttle_time_is_held_to_its_rate, setup, local_nodes_tear_down)
 {
     enum { BATCHES = 40, EXPECTED_MS = 1000 * BATCHES * (BATCH_BYTES / 64) / (QUOTA_BYTES_PER_S / 64) };
-    (void)state;
     struct kafka_client c;
     struct kafka_produce_response response;
     open_client(&c);
@@ -279,9 +266,8 @@ static void test_client_ignoring_throttle_time_is_held_to_its_rate(void **state)
     kafka_client_close(&c);
 }
 
-static void test_quota_delays_only_the_connection_that_exceeded_it(void **state)
+TEST_WITH(test_quota_delays_only_the_connection_that_exceeded_it, setup, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client over, other;
     open_client(&over);
     open_client(&other);
@@ -307,9 +293,8 @@ static int setup_small(void **state)
     return 0;
 }
 
-static void test_shutdown_does_not_wait_for_throttled_client(void **state)
+TEST_WITH(test_shutdown_does_not_wait_for_throttled_client, setup_small, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c;
     struct kafka_produce_response response;
     open_client(&c);
@@ -327,9 +312,9 @@ static void test_shutdown_does_not_wait_for_throttled_client(void **state)
 
 /* Shutdown resumes reading from the throttled connection. The invalid request then closes that connection
  * while the node is iterating over its connection list. */
-static void test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request(void **state)
+TEST_WITH(test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request, setup_small,
+          local_nodes_tear_down)
 {
-    (void)state;
     static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 9, 0xff, 0xff};
     struct kafka_client c;
     struct kafka_produce_response response;
@@ -358,9 +343,8 @@ static int setup_large(void **state)
     return 0;
 }
 
-static void test_produce_quota_holds_for_large_requests_on_many_connections(void **state)
+TEST_WITH(test_produce_quota_holds_for_large_requests_on_many_connections, setup_large, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c[CLIENTS];
     for (unsigned i = 0; i < CLIENTS; i++)
         open_client(&c[i]);
@@ -386,9 +370,8 @@ static void test_produce_quota_holds_for_large_requests_on_many_connections(void
         kafka_client_close(&c[i]);
 }
 
-static void test_fetch_quota_holds_for_client_that_reconnects(void **state)
+TEST_WITH(test_fetch_quota_holds_for_client_that_reconnects, setup_large, local_nodes_tear_down)
 {
-    (void)state;
     struct kafka_client c;
     struct kafka_fetch_response response;
     unsigned batches = 0;
@@ -405,36 +388,4 @@ static void test_fetch_quota_holds_for_client_that_reconnects(void **state)
     }
     assert_int_equal(batches, 2);
     kafka_client_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_disabled_quota_delays_no_client),
-        cmocka_unit_test(test_quota_delays_only_bytes_beyond_one_second_burst),
-        cmocka_unit_test(test_long_term_throughput_matches_quota),
-        cmocka_unit_test(test_quota_caps_each_delay_and_keeps_remaining_debt),
-        cmocka_unit_test(test_remaining_wait_shrinks_with_higher_rate_and_stays_with_lower_rate),
-        cmocka_unit_test(test_quota_is_tracked_per_client_id),
-        cmocka_unit_test(test_quota_limits_tracked_clients_and_id_length),
-        cmocka_unit_test_setup_teardown(test_produce_over_quota_succeeds_and_delays_next_request, setup,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_acks_0_produce_delays_next_request_when_over_quota, setup,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_fetch_size_is_limited_to_one_second_of_quota, setup,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_client_ignoring_throttle_time_is_held_to_its_rate, setup,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_quota_delays_only_the_connection_that_exceeded_it, setup,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_shutdown_does_not_wait_for_throttled_client, setup_small,
-                                        local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request,
-                                        setup_small, local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_produce_quota_holds_for_large_requests_on_many_connections,
-                                        setup_large, local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_fetch_quota_holds_for_client_that_reconnects, setup_large,
-                                        local_nodes_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,8 @@
 /* Sets up and steps the three-node cluster that the simulator's unit tests use. */
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 void fixture_step(struct cluster_fixture *g)
 {

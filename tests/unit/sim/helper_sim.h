@@ -4,12 +4,9 @@
 #define UNIT_SIM_HELPER_SIM_H
 
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define US     UINT64_C(1000)
 #define MS     UINT64_C(1000000)

@@ -56,7 +56,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_timers_on_different_hosts_fire_in_order(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_timers_on_different_hosts_fire_in_order)
 {
     struct sim *sim = *state;
     unsigned next = 0;
@@ -76,7 +78,7 @@ static void test_timers_on_different_hosts_fire_in_order(void **state)
 }
 
 /* Timers once stopped firing after 2.5 hours, which a fuzz target that keeps its node reaches in seconds. */
-static void test_timers_fire_after_days_with_and_without_drift(void **state)
+TEST(test_timers_fire_after_days_with_and_without_drift)
 {
     const uint64_t day = 86400 * SECOND;
     struct sim *sim = *state;
@@ -91,7 +93,7 @@ static void test_timers_fire_after_days_with_and_without_drift(void **state)
     }
 }
 
-static void test_clocks_with_different_offsets_advance_together(void **state)
+TEST(test_clocks_with_different_offsets_advance_together)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -110,7 +112,7 @@ static void test_clocks_with_different_offsets_advance_together(void **state)
     assert_int_equal(env_now_ns(a) - a_ns, 5 * SECOND);
 }
 
-static void test_clock_advances_despite_repeating_zero_delay_timer(void **state)
+TEST(test_clock_advances_despite_repeating_zero_delay_timer)
 {
     struct sim *sim = *state;
     struct env *env = sim_host_env(sim_host_create(sim, "a"));
@@ -122,7 +124,7 @@ static void test_clock_advances_despite_repeating_zero_delay_timer(void **state)
     env_timer_stop(env, &eager.timer);
 }
 
-static void test_callbacks_of_killed_process_do_not_run(void **state)
+TEST(test_callbacks_of_killed_process_do_not_run)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -139,7 +141,7 @@ static void test_callbacks_of_killed_process_do_not_run(void **state)
     assert_int_equal(old.fired, 0);
 }
 
-static void test_timer_of_frozen_process_fires_after_thaw(void **state)
+TEST(test_timer_of_frozen_process_fires_after_thaw)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -158,7 +160,7 @@ static void on_signal(void *data, int signal)
     *(int *)data = signal;
 }
 
-static void test_signal_with_registered_handler_is_delivered(void **state)
+TEST(test_signal_with_registered_handler_is_delivered)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -184,7 +186,7 @@ static void on_post(struct env_post *post)
     assert_int_equal(p->number, (*p->count)++);
 }
 
-static void test_posts_to_running_process_arrive_in_order(void **state)
+TEST(test_posts_to_running_process_arrive_in_order)
 {
     struct sim *sim = *state;
     struct sim_host *host = sim_host_create(sim, "a");
@@ -203,9 +205,8 @@ static void test_posts_to_running_process_arrive_in_order(void **state)
     assert_int_equal(count, 3);
 }
 
-static void test_same_seed_gives_same_random_bytes(void **state)
+TEST_WITH(test_same_seed_gives_same_random_bytes, NULL, NULL)
 {
-    (void)state;
     uint64_t values[3];
     for (int i = 0; i < 3; i++) {
         struct sim *sim = sim_create(i == 2 ? 8 : 7);
@@ -214,22 +215,4 @@ static void test_same_seed_gives_same_random_bytes(void **state)
     }
     assert_true(values[0] == values[1]);
     assert_true(values[0] != values[2]);
-}
-
-#define WITH_SIM(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_SIM(test_timers_on_different_hosts_fire_in_order),
-        WITH_SIM(test_timers_fire_after_days_with_and_without_drift),
-        WITH_SIM(test_clocks_with_different_offsets_advance_together),
-        WITH_SIM(test_clock_advances_despite_repeating_zero_delay_timer),
-        WITH_SIM(test_callbacks_of_killed_process_do_not_run),
-        WITH_SIM(test_timer_of_frozen_process_fires_after_thaw),
-        WITH_SIM(test_signal_with_registered_handler_is_delivered),
-        WITH_SIM(test_posts_to_running_process_arrive_in_order),
-        cmocka_unit_test(test_same_seed_gives_same_random_bytes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

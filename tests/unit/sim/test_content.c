@@ -77,9 +77,8 @@ static void run_random_operations(struct copy *live, struct copy *durable, struc
     assert_intact(live);
 }
 
-static void test_write_to_shared_page_does_not_affect_other_copy(void **state)
+TEST(test_write_to_shared_page_does_not_affect_other_copy)
 {
-    (void)state;
     struct copy *live = memory_zalloc(sizeof(*live)), *durable = memory_zalloc(sizeof(*durable));
     struct prng prng;
     prng_init(&prng, 1);
@@ -89,12 +88,4 @@ static void test_write_to_shared_page_does_not_affect_other_copy(void **state)
     content_close(&durable->content);
     free(live);
     free(durable);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_write_to_shared_page_does_not_affect_other_copy),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

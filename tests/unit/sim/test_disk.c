@@ -31,6 +31,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static struct env_file *open_file(struct fixture *f, const char *path, int flags)
 {
     struct env_file *file = NULL;
@@ -62,7 +64,7 @@ static const char *list(struct fixture *f, const char *path, char *names)
 
 /* ---- file system operations ---- */
 
-static void test_file_and_directory_operations_follow_posix(void **state)
+TEST(test_file_and_directory_operations_follow_posix)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -105,7 +107,7 @@ static void test_file_and_directory_operations_follow_posix(void **state)
     assert_string_equal(list(f, "/", names), "");
 }
 
-static void test_write_on_full_disk_is_rejected(void **state)
+TEST(test_write_on_full_disk_is_rejected)
 {
     struct fixture *f = *state;
     uint64_t bytes;
@@ -127,7 +129,7 @@ static void test_write_on_full_disk_is_rejected(void **state)
     assert_int_equal(bytes, 10000);
 }
 
-static void test_sync_fails_on_full_thin_provisioned_disk(void **state)
+TEST(test_sync_fails_on_full_thin_provisioned_disk)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
@@ -144,7 +146,7 @@ static void test_sync_fails_on_full_thin_provisioned_disk(void **state)
 
 /* ---- durability ---- */
 
-static void test_unsynced_data_survives_process_kill(void **state)
+TEST(test_unsynced_data_survives_process_kill)
 {
     struct fixture *f = *state;
     char back[8];
@@ -201,9 +203,8 @@ static void crash_between(uint64_t seed, unsigned *lost, unsigned *intact, unsig
     sim_destroy(f.sim);
 }
 
-static void test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones(void **state)
+TEST_WITH(test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones, NULL, NULL)
 {
-    (void)state;
     unsigned lost = 0;
     unsigned intact = 0;
     unsigned torn = 0;
@@ -238,10 +239,9 @@ static bool first_write_survives_alone(uint64_t seed, bool overwrite)
     return alone;
 }
 
-static void test_power_loss_may_keep_a_write_and_drop_a_later_one(void **state)
+TEST_WITH(test_power_loss_may_keep_a_write_and_drop_a_later_one, NULL, NULL)
 {
     unsigned without_overwrite = 0, without_cut = 0;
-    (void)state;
     for (uint64_t seed = 1; seed <= 60; seed++) {
         without_overwrite += first_write_survives_alone(seed, true);
         without_cut += first_write_survives_alone(seed, false);
@@ -271,9 +271,8 @@ static void crash_directory(uint64_t seed, unsigned *created, unsigned *renamed)
     sim_destroy(f.sim);
 }
 
-static void test_power_loss_may_drop_unsynced_directory_entries(void **state)
+TEST_WITH(test_power_loss_may_drop_unsynced_directory_entries, NULL, NULL)
 {
-    (void)state;
     unsigned created = 0;
     unsigned renamed = 0;
     for (uint64_t seed = 1; seed <= 60; seed++)
@@ -282,9 +281,8 @@ static void test_power_loss_may_drop_unsynced_directory_entries(void **state)
     assert_in_range(renamed, 15, 45);
 }
 
-static void test_power_loss_may_drop_unsynced_directory_with_its_files(void **state)
+TEST_WITH(test_power_loss_may_drop_unsynced_directory_with_its_files, NULL, NULL)
 {
-    (void)state;
     unsigned survived = 0;
     for (uint64_t seed = 1; seed <= 40; seed++) {
         struct fixture f;
@@ -304,9 +302,8 @@ static void test_power_loss_may_drop_unsynced_directory_with_its_files(void **st
 }
 
 /* As on Linux, the pages are clean after the error, so the next sync succeeds without writing them. */
-static void test_retrying_failed_sync_does_not_persist_the_data(void **state)
+TEST_WITH(test_retrying_failed_sync_does_not_persist_the_data, NULL, NULL)
 {
-    (void)state;
     unsigned lost = 0;
     for (uint64_t seed = 1; seed <= 40; seed++) {
         struct fixture f;
@@ -330,7 +327,7 @@ static void test_retrying_failed_sync_does_not_persist_the_data(void **state)
     assert_in_range(lost, 8, 36);
 }
 
-static void test_injected_io_errors_leave_file_unchanged(void **state)
+TEST(test_injected_io_errors_leave_file_unchanged)
 {
     struct fixture *f = *state;
     char back[4];
@@ -345,7 +342,7 @@ static void test_injected_io_errors_leave_file_unchanged(void **state)
     assert_memory_equal(back, "data", 4);
 }
 
-static void test_flipped_bit_persists_after_power_loss(void **state)
+TEST(test_flipped_bit_persists_after_power_loss)
 {
     struct fixture *f = *state;
     char back[4];
@@ -397,7 +394,7 @@ static bool job_done(void *job)
     return ((struct job *)job)->done;
 }
 
-static void test_job_with_sync_completes_after_disk_latency(void **state)
+TEST(test_job_with_sync_completes_after_disk_latency)
 {
     struct fixture *f = *state;
     struct job job = {.env = f->env, .file = open_file(f, "/x", ENV_WRITE | ENV_CREATE)};
@@ -409,7 +406,7 @@ static void test_job_with_sync_completes_after_disk_latency(void **state)
     assert_in_range(job.done_ns - start_ns, 3 * MS, 4 * MS);
 }
 
-static void test_slow_disk_does_not_delay_other_hosts(void **state)
+TEST(test_slow_disk_does_not_delay_other_hosts)
 {
     struct fixture *f = *state;
     struct fixture g = {.sim = f->sim, .host = sim_host_create(f->sim, "b")};
@@ -431,9 +428,8 @@ static void test_slow_disk_does_not_delay_other_hosts(void **state)
 
 /* If a job's completion callback has run, its data must survive. The seeds cover crashes both before and
  * after the sync. */
-static void test_data_of_completed_job_survives_power_loss(void **state)
+TEST_WITH(test_data_of_completed_job_survives_power_loss, NULL, NULL)
 {
-    (void)state;
     unsigned survived_unacknowledged = 0;
     unsigned lost = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
@@ -469,10 +465,9 @@ static void write_synced_steps(void *data)
     }
 }
 
-static void test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps(void **state)
+TEST_WITH(test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps, NULL, NULL)
 {
     unsigned prefixes = 0;
-    (void)state;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         struct fixture f;
         char content[SYNCED_STEPS + 1] = "";
@@ -489,7 +484,7 @@ static void test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps(void 
     assert_int_equal(prefixes, (2u << SYNCED_STEPS) - 1);
 }
 
-static void test_failure_of_next_sync_hits_one_file_once(void **state)
+TEST(test_failure_of_next_sync_hits_one_file_once)
 {
     struct fixture *f = *state;
     struct env_file *x = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
@@ -501,7 +496,7 @@ static void test_failure_of_next_sync_hits_one_file_once(void **state)
     assert_int_equal(sim_disk_sync_count(f->host), 3);
 }
 
-static void test_unreadable_page_fails_until_it_is_replaced(void **state)
+TEST(test_unreadable_page_fails_until_it_is_replaced)
 {
     enum { PAGE = 4096 };
     static unsigned char data[4 * PAGE];
@@ -522,30 +517,4 @@ static void test_unreadable_page_fails_until_it_is_replaced(void **state)
     assert_int_equal(env_file_read(file, data, 1, 2 * PAGE), ERR_IO);
     assert_int_equal(env_file_truncate(file, 2 * PAGE), 0);
     assert_false(sim_disk_is_unreadable(f->host, "/x", 0, sizeof(data)));
-}
-
-#define WITH_DISK(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_DISK(test_file_and_directory_operations_follow_posix),
-        WITH_DISK(test_write_on_full_disk_is_rejected),
-        WITH_DISK(test_sync_fails_on_full_thin_provisioned_disk),
-        WITH_DISK(test_unsynced_data_survives_process_kill),
-        cmocka_unit_test(test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones),
-        cmocka_unit_test(test_power_loss_may_keep_a_write_and_drop_a_later_one),
-        cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_entries),
-        cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_with_its_files),
-        cmocka_unit_test(test_retrying_failed_sync_does_not_persist_the_data),
-        WITH_DISK(test_injected_io_errors_leave_file_unchanged),
-        WITH_DISK(test_flipped_bit_persists_after_power_loss),
-        WITH_DISK(test_job_with_sync_completes_after_disk_latency),
-        WITH_DISK(test_slow_disk_does_not_delay_other_hosts),
-        cmocka_unit_test(test_data_of_completed_job_survives_power_loss),
-        cmocka_unit_test(test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps),
-        WITH_DISK(test_failure_of_next_sync_hits_one_file_once),
-        WITH_DISK(test_unreadable_page_fails_until_it_is_replaced),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

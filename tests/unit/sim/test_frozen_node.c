@@ -2,11 +2,8 @@
 #include "tests/sim/clients/consumer.h"
 #include "tests/sim/clients/producer.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RESUMED_WITHIN_MS = 300 };
 
@@ -29,9 +26,8 @@ static bool all_partitions_advance(struct cluster_fixture *g)
     return true;
 }
 
-static void test_consumer_of_frozen_node_resumes_before_request_timeout(void **state)
+TEST(test_consumer_of_frozen_node_resumes_before_request_timeout)
 {
-    (void)state;
     fixture_start(&fixture, 1, SABOTAGE_NONE, 0);
     unsigned partitions = fixture.workload.partitions[0];
     producer_create(create_client("producer"), &fixture.history,
@@ -55,11 +51,4 @@ static void test_consumer_of_frozen_node_resumes_before_request_timeout(void **s
         sim_host_thaw(n->host);
     }
     assert_string_equal(fixture.history.violation, "");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_consumer_of_frozen_node_resumes_before_request_timeout)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests the consumer group checker: it must detect every invalid history and accept valid ones. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/sim/checkers/group_history.h"
 #include <string.h>
@@ -40,10 +37,9 @@ static void end(struct fixture *s, const char *expected)
     history_clear(&s->history);
 }
 
-static void test_valid_history_is_accepted(void **state)
+TEST(test_valid_history_is_accepted)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_first(&s.group, "b", 0, 0, 5, s.group.commits);
     group_history_processed(&s.group, "a", 0, 0, 5); /* At-least-once delivery allows the repetition. */
@@ -53,10 +49,9 @@ static void test_valid_history_is_accepted(void **state)
     end(&s, NULL);
 }
 
-static void test_late_response_to_old_commit_is_accepted(void **state)
+TEST(test_late_response_to_old_commit_is_accepted)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_committed(&s.group, "b", 0, 0, s.new_owner, 8, false);
     assert_true(group_history_is_superseded(&s.group, 0, 0, s.old_owner));
@@ -64,19 +59,17 @@ static void test_late_response_to_old_commit_is_accepted(void **state)
     end(&s, NULL);
 }
 
-static void test_member_skipping_unprocessed_record_is_detected(void **state)
+TEST(test_member_skipping_unprocessed_record_is_detected)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_first(&s.group, "b", 0, 0, 11, s.group.commits);
     end(&s, "has not processed offset 10");
 }
 
-static void test_member_starting_before_committed_offset_is_detected(void **state)
+TEST(test_member_starting_before_committed_offset_is_detected)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_first(&s.group, "b", 0, 0, 4, s.group.commits);
     end(&s, "had committed 5");
@@ -84,19 +77,17 @@ static void test_member_starting_before_committed_offset_is_detected(void **stat
 
 /* The member was frozen with a prefetched record and has not learned that another owner has committed
  * since. */
-static void test_frozen_member_may_start_before_committed_offset(void **state)
+TEST(test_frozen_member_may_start_before_committed_offset)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_first(&s.group, "b", 0, 0, 4, s.group.commits - 1);
     end(&s, NULL);
 }
 
-static void test_newer_commit_does_not_hide_a_known_one(void **state)
+TEST(test_newer_commit_does_not_hide_a_known_one)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     unsigned known_commits = s.group.commits;
     group_history_committed(&s.group, "b", 0, 0, s.new_owner, 8, false);
@@ -106,48 +97,29 @@ static void test_newer_commit_does_not_hide_a_known_one(void **state)
     end(&s, "had committed 5");
 }
 
-static void test_commit_of_unprocessed_record_is_detected(void **state)
+TEST(test_commit_of_unprocessed_record_is_detected)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_processed(&s.group, "a", 0, 0, 11);
     group_history_committed(&s.group, "a", 0, 0, s.old_owner, 12, false);
     end(&s, "no member has processed offset 10");
 }
 
-static void test_decreasing_committed_offset_is_detected(void **state)
+TEST(test_decreasing_committed_offset_is_detected)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_committed(&s.group, "b", 0, 0, s.new_owner, 4, false);
     end(&s, "decreased from 5 to 4");
 }
 
-static void test_commit_by_superseded_owner_is_detected(void **state)
+TEST(test_commit_by_superseded_owner_is_detected)
 {
     struct fixture s;
-    (void)state;
     begin(&s);
     group_history_committed(&s.group, "b", 0, 0, s.new_owner, 8, false);
     group_history_committed(&s.group, "a", 0, 0, s.old_owner, 9,
                             group_history_is_superseded(&s.group, 0, 0, s.old_owner));
     end(&s, "a later owner had committed");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_valid_history_is_accepted),
-        cmocka_unit_test(test_late_response_to_old_commit_is_accepted),
-        cmocka_unit_test(test_member_skipping_unprocessed_record_is_detected),
-        cmocka_unit_test(test_member_starting_before_committed_offset_is_detected),
-        cmocka_unit_test(test_frozen_member_may_start_before_committed_offset),
-        cmocka_unit_test(test_newer_commit_does_not_hide_a_known_one),
-        cmocka_unit_test(test_commit_of_unprocessed_record_is_detected),
-        cmocka_unit_test(test_decreasing_committed_offset_is_detected),
-        cmocka_unit_test(test_commit_by_superseded_owner_is_detected),
-    };
-    return cmocka_run_group_tests_name("sim/group_history", tests, NULL, NULL);
 }

@@ -2,11 +2,8 @@
  * change, so every node must report each figure either exactly or not at all. */
 #include "tests/sim/api/caller.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     PARTITIONS = 3,
@@ -134,25 +131,14 @@ static unsigned count_wrong_after_faults(uint64_t seed, int replicas, enum sabot
     return wrong;
 }
 
-static void test_histories_under_faults_are_exact_or_unknown(void **state)
+TEST(test_histories_under_faults_are_exact_or_unknown)
 {
-    (void)state;
     assert_int_equal(count_wrong_after_faults(2, 3, SABOTAGE_NONE), 0);
 }
 
 /* With one replica, the frozen node's partition has no leader, and so no share. */
-static void test_history_without_a_share_is_unknown(void **state)
+TEST(test_history_without_a_share_is_unknown)
 {
-    (void)state;
     assert_int_equal(count_wrong_after_faults(1, 1, SABOTAGE_NONE), 0);
     assert_int_not_equal(count_wrong_after_faults(1, 1, SABOTAGE_CONTRIBUTIONS_UNCOUNTED), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_histories_under_faults_are_exact_or_unknown),
-        cmocka_unit_test(test_history_without_a_share_is_unknown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

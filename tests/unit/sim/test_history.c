@@ -1,9 +1,6 @@
 /* Tests the history checker: it must detect every invalid history and accept valid ones. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "proto/error.h"
 #include "tests/sim/checkers/history.h"
@@ -60,11 +57,10 @@ static void assert_no_violation(const struct fixture *s)
     assert_string_equal(s->history.violation, "");
 }
 
-static void test_valid_history_is_accepted(void **state)
+TEST(test_valid_history_is_accepted)
 {
     struct fixture s;
     struct record a, b, c;
-    (void)state;
     begin(&s);
     unsigned first = history_add_producer(&s.history, -1, true);
     unsigned second = history_add_producer(&s.history, 1, false);
@@ -83,11 +79,10 @@ static void test_valid_history_is_accepted(void **state)
     history_clear(&s.history);
 }
 
-static void test_lost_record_is_detected(void **state)
+TEST(test_lost_record_is_detected)
 {
     struct fixture s;
     struct record a, b;
-    (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, true);
     send(&s, p, &a);
@@ -101,11 +96,10 @@ static void test_lost_record_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_lost_log_suffix_is_detected(void **state)
+TEST(test_lost_log_suffix_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, 0, 0);
@@ -115,11 +109,10 @@ static void test_lost_log_suffix_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_different_record_at_same_offset_is_detected(void **state)
+TEST(test_different_record_at_same_offset_is_detected)
 {
     struct fixture s;
     struct record a, b;
-    (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, true);
     send(&s, p, &a);
@@ -130,11 +123,10 @@ static void test_different_record_at_same_offset_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_duplicate_record_is_detected(void **state)
+TEST(test_duplicate_record_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     read_at(&s, &a, 0);
@@ -143,11 +135,10 @@ static void test_duplicate_record_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_mismatch_between_read_and_acked_offset_is_detected(void **state)
+TEST(test_mismatch_between_read_and_acked_offset_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, 1, false), &a);
     deliver(&s, &a, 0, 5);
@@ -156,11 +147,10 @@ static void test_mismatch_between_read_and_acked_offset_is_detected(void **state
     history_clear(&s.history);
 }
 
-static void test_modified_record_is_detected(void **state)
+TEST(test_modified_record_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     a.value[a.size - 1] ^= 1;
@@ -169,11 +159,10 @@ static void test_modified_record_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_read_of_unsent_record_is_detected(void **state)
+TEST(test_read_of_unsent_record_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     a.size = history_next_value(&s.history, history_add_producer(&s.history, -1, true), 0, a.value);
     read_at(&s, &a, 0); /* The record was never sent. */
@@ -181,11 +170,10 @@ static void test_read_of_unsent_record_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_read_of_rejected_record_is_detected(void **state)
+TEST(test_read_of_rejected_record_is_detected)
 {
     struct fixture s;
     struct record a, b;
-    (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, false);
     send(&s, p, &a);
@@ -199,11 +187,10 @@ static void test_read_of_rejected_record_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_reordered_records_are_detected(void **state)
+TEST(test_reordered_records_are_detected)
 {
     struct fixture s;
     struct record a, b;
-    (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, true);
     send(&s, p, &a);
@@ -216,11 +203,10 @@ static void test_reordered_records_are_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_second_delivery_report_is_detected(void **state)
+TEST(test_second_delivery_report_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, 0, 0);
@@ -229,11 +215,10 @@ static void test_second_delivery_report_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_stale_end_offset_is_detected(void **state)
+TEST(test_stale_end_offset_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, 0, 0);
@@ -242,11 +227,10 @@ static void test_stale_end_offset_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_record_skipped_by_timestamp_seek_is_detected(void **state)
+TEST(test_record_skipped_by_timestamp_seek_is_detected)
 {
     struct fixture s;
     struct record old, recent, next;
-    (void)state;
     begin(&s);
     unsigned p = history_add_producer(&s.history, -1, true);
     send_at(&s, p, &old, 100);
@@ -262,11 +246,10 @@ static void test_record_skipped_by_timestamp_seek_is_detected(void **state)
     history_clear(&s.history);
 }
 
-static void test_unknown_topic_error_for_existing_topic_is_detected(void **state)
+TEST(test_unknown_topic_error_for_existing_topic_is_detected)
 {
     struct fixture s;
     struct record a;
-    (void)state;
     begin(&s);
     send(&s, history_add_producer(&s.history, -1, true), &a);
     deliver(&s, &a, ERR_UNKNOWN_TOPIC, -1);
@@ -274,11 +257,10 @@ static void test_unknown_topic_error_for_existing_topic_is_detected(void **state
     history_clear(&s.history);
 }
 
-static void test_loss_is_detected_even_if_ack_had_no_offset(void **state)
+TEST(test_loss_is_detected_even_if_ack_had_no_offset)
 {
     struct fixture s;
     struct record a, b;
-    (void)state;
     begin(&s);
     unsigned producer = history_add_producer(&s.history, -1, true);
     send(&s, producer, &a);
@@ -292,26 +274,4 @@ static void test_loss_is_detected_even_if_ack_had_no_offset(void **state)
     history_check_complete(&s.history, 0, 0, 1);
     assert_violation(&s, "lost: record 1");
     history_clear(&s.history);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_valid_history_is_accepted),
-        cmocka_unit_test(test_lost_record_is_detected),
-        cmocka_unit_test(test_lost_log_suffix_is_detected),
-        cmocka_unit_test(test_different_record_at_same_offset_is_detected),
-        cmocka_unit_test(test_duplicate_record_is_detected),
-        cmocka_unit_test(test_mismatch_between_read_and_acked_offset_is_detected),
-        cmocka_unit_test(test_modified_record_is_detected),
-        cmocka_unit_test(test_read_of_unsent_record_is_detected),
-        cmocka_unit_test(test_read_of_rejected_record_is_detected),
-        cmocka_unit_test(test_reordered_records_are_detected),
-        cmocka_unit_test(test_second_delivery_report_is_detected),
-        cmocka_unit_test(test_stale_end_offset_is_detected),
-        cmocka_unit_test(test_record_skipped_by_timestamp_seek_is_detected),
-        cmocka_unit_test(test_unknown_topic_error_for_existing_topic_is_detected),
-        cmocka_unit_test(test_loss_is_detected_even_if_ack_had_no_offset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

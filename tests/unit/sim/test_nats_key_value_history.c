@@ -1,9 +1,6 @@
 /* Tests the linearizability checker: it must detect every invalid history and accept valid ones. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/sim/protocols/key_value_history.h"
 #include <stdlib.h>
@@ -32,9 +29,8 @@ static unsigned begin_get(void)
 }
 
 /* Key 0 has FIRST_VALUE at revision 1. */
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     history_init(&history, &counters);
     memset(&h, 0, sizeof h);
     h.history = &history;
@@ -42,6 +38,8 @@ static int set_up(void **state)
     kv_history_stored(&h, begin_put(0), 1);
     return 0;
 }
+
+GROUP_FIXTURE(set_up, NULL);
 
 /* Checks the violation so far, and starts a new history. */
 static void expect(const char *violation)
@@ -52,9 +50,8 @@ static void expect(const char *violation)
     set_up(NULL);
 }
 
-static void test_read_of_older_revision_is_valid_only_if_concurrent(void **state)
+TEST(test_read_of_older_revision_is_valid_only_if_concurrent)
 {
-    (void)state;
     unsigned get = begin_get();
     kv_history_stored(&h, begin_put(0), 2);
     kv_history_read(&h, get, 1, FIRST_VALUE);
@@ -66,9 +63,8 @@ static void test_read_of_older_revision_is_valid_only_if_concurrent(void **state
     expect("stale result");
 }
 
-static void test_write_with_unknown_outcome_may_appear_late_but_not_vanish(void **state)
+TEST(test_write_with_unknown_outcome_may_appear_late_but_not_vanish)
 {
-    (void)state;
     unsigned lost = begin_put(0);
     kv_history_read(&h, begin_get(), 1, FIRST_VALUE);
     kv_history_stored(&h, begin_put(0), 2);
@@ -80,9 +76,8 @@ static void test_write_with_unknown_outcome_may_appear_late_but_not_vanish(void 
     expect("stale result");
 }
 
-static void test_wrong_revision_or_value_is_detected(void **state)
+TEST(test_wrong_revision_or_value_is_detected)
 {
-    (void)state;
     unsigned a = begin_put(0), b = begin_put(0);
     kv_history_stored(&h, a, 2);
     kv_history_stored(&h, b, 2);
@@ -100,9 +95,8 @@ static void test_wrong_revision_or_value_is_detected(void **state)
     expect("began after 3");
 }
 
-static void test_two_winners_of_a_swap_are_detected_in_either_order(void **state)
+TEST(test_two_winners_of_a_swap_are_detected_in_either_order)
 {
-    (void)state;
     for (unsigned first = 2; first <= 3; first++) {
         unsigned a = begin_swap(1), b = begin_swap(1);
         kv_history_stored(&h, a, first);
@@ -111,9 +105,8 @@ static void test_two_winners_of_a_swap_are_detected_in_either_order(void **state
     }
 }
 
-static void test_rejection_must_match_a_possible_state(void **state)
+TEST(test_rejection_must_match_a_possible_state)
 {
-    (void)state;
     begin_put(0);
     kv_history_rejected(&h, begin_swap(1), 2);
     expect("");
@@ -130,9 +123,8 @@ static void test_rejection_must_match_a_possible_state(void **state)
     expect("was rejected, but");
 }
 
-static void test_read_of_displaced_or_purged_revision_is_detected(void **state)
+TEST(test_read_of_displaced_or_purged_revision_is_detected)
 {
-    (void)state;
     kv_history_stored(&h, begin_put(0), 2);
     kv_history_read_revision(&h, begin_get(), 1, FIRST_VALUE);
     assert_string_equal(history.violation, "");
@@ -162,9 +154,8 @@ static void respond(const struct call *c)
         kv_history_read(&h, c->number, c->revision, c->value);
 }
 
-static void test_random_histories_of_a_correct_register_are_accepted(void **state)
+TEST(test_random_histories_of_a_correct_register_are_accepted)
 {
-    (void)state;
     enum { CLIENTS = 6, STEPS = 30000 };
     struct call calls[CLIENTS] = {0};
     unsigned seed = 1, value = FIRST_VALUE;
@@ -189,18 +180,4 @@ static void test_random_histories_of_a_correct_register_are_accepted(void **stat
     }
     assert_true(h.newest > STEPS / 30);
     expect("");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_read_of_older_revision_is_valid_only_if_concurrent),
-        cmocka_unit_test(test_write_with_unknown_outcome_may_appear_late_but_not_vanish),
-        cmocka_unit_test(test_wrong_revision_or_value_is_detected),
-        cmocka_unit_test(test_two_winners_of_a_swap_are_detected_in_either_order),
-        cmocka_unit_test(test_rejection_must_match_a_possible_state),
-        cmocka_unit_test(test_read_of_displaced_or_purged_revision_is_detected),
-        cmocka_unit_test(test_random_histories_of_a_correct_register_are_accepted),
-    };
-    return cmocka_run_group_tests_name("sim/nats_key_value_history", tests, set_up, NULL);
 }

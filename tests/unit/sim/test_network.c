@@ -35,6 +35,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void connect_pair(struct pair *p)
 {
     talker_connect(&p->a, "b");
@@ -44,7 +46,7 @@ static void connect_pair(struct pair *p)
     assert_non_null(p->b.in);
 }
 
-static void test_echoed_bytes_arrive_after_network_latency(void **state)
+TEST(test_echoed_bytes_arrive_after_network_latency)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -63,7 +65,7 @@ static void test_echoed_bytes_arrive_after_network_latency(void **state)
     assert_false(env_stream_is_loopback(p->a.out));
 }
 
-static void test_write_to_paused_reader_blocks(void **state)
+TEST(test_write_to_paused_reader_blocks)
 {
     enum { SIZE = 2 * 1024 * 1024 };
     struct pair *p = *state;
@@ -84,7 +86,7 @@ static void test_write_to_paused_reader_blocks(void **state)
     assert_true(p->b.checksum == checksum);
 }
 
-static void test_connect_to_dead_or_unknown_host_fails(void **state)
+TEST(test_connect_to_dead_or_unknown_host_fails)
 {
     struct pair *p = *state;
     sim_host_kill(p->host_b);
@@ -101,7 +103,7 @@ static void test_connect_to_dead_or_unknown_host_fails(void **state)
     connect_pair(p);
 }
 
-static void test_connect_over_cut_link_times_out(void **state)
+TEST(test_connect_over_cut_link_times_out)
 {
     struct pair *p = *state;
     for (int way = 0; way < 2; way++) {
@@ -118,7 +120,7 @@ static void test_connect_over_cut_link_times_out(void **state)
     }
 }
 
-static void test_one_way_cut_stalls_only_that_direction(void **state)
+TEST(test_one_way_cut_stalls_only_that_direction)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -133,7 +135,7 @@ static void test_one_way_cut_stalls_only_that_direction(void **state)
     assert_int_equal(p->b.received, 100);
 }
 
-static void test_process_kill_closes_its_connections(void **state)
+TEST(test_process_kill_closes_its_connections)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -146,7 +148,7 @@ static void test_process_kill_closes_its_connections(void **state)
     env_listener_close(p->b.listener);
 }
 
-static void test_peer_power_loss_is_detected_only_on_send(void **state)
+TEST(test_peer_power_loss_is_detected_only_on_send)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -161,7 +163,7 @@ static void test_peer_power_loss_is_detected_only_on_send(void **state)
     assert_int_equal(p->a.write_status, ERR_CONNECTION_LOST);
 }
 
-static void test_link_reset_fails_both_ends(void **state)
+TEST(test_link_reset_fails_both_ends)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -177,7 +179,7 @@ static void test_link_reset_fails_both_ends(void **state)
     assert_int_equal(p->b.in_status, ERR_CONNECTION_LOST);
 }
 
-static void test_frozen_process_receives_data_after_thaw(void **state)
+TEST(test_frozen_process_receives_data_after_thaw)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -191,7 +193,7 @@ static void test_frozen_process_receives_data_after_thaw(void **state)
     assert_int_equal(p->b.received, 100);
 }
 
-static void test_env_destroy_closes_connections_gracefully(void **state)
+TEST(test_env_destroy_closes_connections_gracefully)
 {
     struct pair *p = *state;
     connect_pair(p);
@@ -203,7 +205,7 @@ static void test_env_destroy_closes_connections_gracefully(void **state)
     assert_int_equal(p->a.out_status, ERR_CLOSED);
 }
 
-static void test_close_cancels_pending_writes_and_connects(void **state)
+TEST(test_close_cancels_pending_writes_and_connects)
 {
     struct pair *p = *state;
     talker_connect(&p->a, "b");
@@ -267,9 +269,8 @@ static uint64_t run_with_random_faults(uint64_t seed, size_t *received)
     return hash;
 }
 
-static void test_runs_with_same_seed_have_same_hash(void **state)
+TEST_WITH(test_runs_with_same_seed_have_same_hash, NULL, NULL)
 {
-    (void)state;
     uint64_t previous = 0;
     size_t total = 0;
     for (uint64_t seed = 1; seed <= 40; seed++) {
@@ -283,25 +284,4 @@ static void test_runs_with_same_seed_have_same_hash(void **state)
         total += first;
     }
     assert_true(total > 100000); /* The runs did transfer data. */
-}
-
-#define WITH_PAIR(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WITH_PAIR(test_echoed_bytes_arrive_after_network_latency),
-        WITH_PAIR(test_write_to_paused_reader_blocks),
-        WITH_PAIR(test_connect_to_dead_or_unknown_host_fails),
-        WITH_PAIR(test_connect_over_cut_link_times_out),
-        WITH_PAIR(test_one_way_cut_stalls_only_that_direction),
-        WITH_PAIR(test_process_kill_closes_its_connections),
-        WITH_PAIR(test_peer_power_loss_is_detected_only_on_send),
-        WITH_PAIR(test_link_reset_fails_both_ends),
-        WITH_PAIR(test_frozen_process_receives_data_after_thaw),
-        WITH_PAIR(test_env_destroy_closes_connections_gracefully),
-        WITH_PAIR(test_close_cancels_pending_writes_and_connects),
-        cmocka_unit_test(test_runs_with_same_seed_have_same_hash),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

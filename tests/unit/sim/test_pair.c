@@ -4,11 +4,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/faults/nemesis_pair.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct cluster_fixture fixture;
 static unsigned seen_corrupt; /* Mask of the nodes that were seen with a corrupt replica. */
@@ -56,9 +53,8 @@ static bool is_repaired(struct cluster_fixture *g)
 }
 
 /* No records are produced, so no segment is sealed. */
-static void test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment(void **state)
+TEST(test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment)
 {
-    (void)state;
     fixture_start(&fixture, 5, 0, 0);
     fixture_run(&fixture, 200);
     for (unsigned i = 0; i < FIXTURE_NODES; i++)
@@ -66,9 +62,8 @@ static void test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment(vo
     assert_int_equal(count_down(&fixture), 0);
 }
 
-static void test_two_corrupt_replicas_are_repaired_from_the_third(void **state)
+TEST(test_two_corrupt_replicas_are_repaired_from_the_third)
 {
-    (void)state;
     fixture_start(&fixture, 5, 0, 0);
     fixture.workload.value_bytes = 4000; /* Large records fill segments quickly. */
     workload_start(&fixture.workload);
@@ -89,9 +84,8 @@ static void test_two_corrupt_replicas_are_repaired_from_the_third(void **state)
 }
 
 /* With one node down, the third replica might be incomplete. */
-static void test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down(void **state)
+TEST(test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down)
 {
-    (void)state;
     fixture_start(&fixture, 5, 0, 0);
     fixture.workload.value_bytes = 4000; /* Large records fill segments quickly. */
     workload_start(&fixture.workload);
@@ -102,14 +96,4 @@ static void test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down(void
         for (unsigned i = 0; i < 2; i++)
             assert_false(nemesis_corrupt_pair(&fixture.cluster, &fixture.cluster.nodes[i]));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment),
-        cmocka_unit_test(test_two_corrupt_replicas_are_repaired_from_the_third),
-        cmocka_unit_test(test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

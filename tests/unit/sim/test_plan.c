@@ -3,13 +3,10 @@
 #include "node/queue/context/link.h"
 #include "tests/sim/exchanges/topology.h"
 #include "tests/sim/queues/plan.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct listed {
     const char *names, *text; /* The names are separated by spaces. */
@@ -69,15 +66,16 @@ static bool is_listed(const struct listed *list, const char *name)
 enum { PLANS = 300, TOPOLOGIES = 10000 };
 static struct plan plans[PLANS];
 
-static int draw_plans(void **state)
+static int draw_plans(void **)
 {
     struct sim *sim = sim_create(1);
-    (void)state;
     for (unsigned i = 0; i < PLANS; i++)
         plan_draw(&plans[i], sim, 0);
     sim_destroy(sim);
     return 0;
 }
+
+GROUP_FIXTURE(draw_plans, NULL);
 
 #define FOR_EACH_SLOT(s)                                                                                     \
     for (const struct plan *p = plans; p < plans + PLANS; p++)                                               \
@@ -101,10 +99,9 @@ static void check(const char *name, bool drawn, const struct listed *undrawn)
                  drawn ? "both drawn and listed" : "neither drawn nor listed");
 }
 
-static void test_each_setting_is_drawn_or_listed(void **state)
+TEST(test_each_setting_is_drawn_or_listed)
 {
     const struct queue_setting_key *key;
-    (void)state;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         char text[128];
         check(key->name, is_drawn(key->name, NULL), undrawn_settings);
@@ -117,11 +114,10 @@ static void test_each_setting_is_drawn_or_listed(void **state)
     }
 }
 
-static void test_each_rule_is_drawn_or_listed(void **state)
+TEST(test_each_rule_is_drawn_or_listed)
 {
     char name[RULES_TEXT_SIZE];
     uint32_t drawn = 0;
-    (void)state;
     FOR_EACH_SLOT(s)
     drawn |= s->rules;
     for (uint32_t rule = 1; rule != 0; rule <<= 1)
@@ -129,10 +125,9 @@ static void test_each_rule_is_drawn_or_listed(void **state)
             check(rules_format(rule, name), (drawn & rule) != 0, undrawn_rules);
 }
 
-static void test_each_option_of_a_consumer_is_listed(void **state)
+TEST(test_each_option_of_a_consumer_is_listed)
 {
     const ProtobufCMessageDescriptor *d = &flotilla__queue_attach__descriptor;
-    (void)state;
     for (unsigned i = 0; i < d->n_fields; i++)
         if (!is_listed(consumer_options, d->fields[i].name))
             fail_msg("draw the option %s of QueueAttach in the simulator, and list it here",
@@ -156,25 +151,13 @@ static bool is_passed(struct sim *sim, int source, enum exchange_type type, bool
     return false;
 }
 
-static void test_messages_and_dead_letters_pass_each_type_of_exchange(void **state)
+TEST(test_messages_and_dead_letters_pass_each_type_of_exchange)
 {
     struct sim *sim = sim_create(1);
-    (void)state;
     for (enum exchange_type type = EXCHANGE_DIRECT; exchange_type_name(type) != NULL; type++)
         for (int source = TOPOLOGY_NONE; source < TOPOLOGY_SOURCES; source++)
             if (!is_passed(sim, source, type, false) || !is_passed(sim, source, type, true))
                 fail_msg("tests/sim/exchanges/topology.c routes nothing of source %d through the type %s",
                          source, exchange_type_name(type));
     sim_destroy(sim);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_setting_is_drawn_or_listed),
-        cmocka_unit_test(test_each_rule_is_drawn_or_listed),
-        cmocka_unit_test(test_each_option_of_a_consumer_is_listed),
-        cmocka_unit_test(test_messages_and_dead_letters_pass_each_type_of_exchange),
-    };
-    return cmocka_run_group_tests(tests, draw_plans, NULL);
 }

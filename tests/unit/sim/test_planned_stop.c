@@ -6,12 +6,9 @@
 #include "tests/sim/clocks/time_checks.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MS = FIXTURE_MS, SYNC_MS = 10, SLOW_SYNC_MS = 200 };
 
@@ -100,16 +97,14 @@ static void check_with_one_slow_disk(uint64_t seed, unsigned which)
     assert_non_null(find_leader(&fixture).leader);
 }
 
-static void test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow(void **state)
+TEST(test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++)
         check_with_one_slow_disk(seed, 1);
 }
 
-static void test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow(void **state)
+TEST(test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++)
         check_with_one_slow_disk(seed, 2);
 }
@@ -117,9 +112,8 @@ static void test_graceful_stop_does_not_stall_producer_if_second_follower_is_slo
 /* The producer waits for four consecutive syncs: the candidate's vote, the voter's vote, the new leader's
  * first entry, and the producer's batch. It waits longer if other Raft groups hold elections at the same
  * time, which depends on the seed. */
-static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **state)
+TEST(test_graceful_stop_of_leader_delays_producer_by_four_syncs)
 {
-    (void)state;
     unsigned shortest_ms = UINT32_MAX;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         begin(seed);
@@ -132,9 +126,8 @@ static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **st
 }
 
 /* It would pass the leadership on immediately, and such a sequence can strand a partition in librdkafka. */
-static void test_stopping_node_receives_no_leadership(void **state)
+TEST(test_stopping_node_receives_no_leadership)
 {
-    (void)state;
     begin(1);
     struct sim_node *preferred = settled_leader();
     stop(preferred);
@@ -152,9 +145,8 @@ static void test_stopping_node_receives_no_leadership(void **state)
 }
 
 /* A stopping node still ends leases by its time, so the checkers of deadlines must know its error. */
-static void test_time_checks_include_the_drift_of_a_stopping_node(void **state)
+TEST(test_time_checks_include_the_drift_of_a_stopping_node)
 {
-    (void)state;
     struct time_checks checks;
     begin(1);
     struct sim_node *n = settled_leader();
@@ -172,16 +164,4 @@ static void test_time_checks_include_the_drift_of_a_stopping_node(void **state)
     }
     assert_true(fixture.cluster.time_ahead_ms >= ahead_ms);
     assert_string_equal(fixture.history.violation, "");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow),
-        cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow),
-        cmocka_unit_test(test_graceful_stop_of_leader_delays_producer_by_four_syncs),
-        cmocka_unit_test(test_stopping_node_receives_no_leadership),
-        cmocka_unit_test(test_time_checks_include_the_drift_of_a_stopping_node),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,11 +5,8 @@
 #include "tests/sim/clients/producer.h"
 #include "tests/sim/membership/stop_checks.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MS = FIXTURE_MS, PATIENCE_MS = 30000, NOTICE_MS = 20, DELAY_MS = 6000, SEEDS = 3 };
 enum { STATUS_MS = 600 /* Exceeds the interval of the pings between nodes. */ };
@@ -80,24 +77,21 @@ static bool rolls_out_safely(uint64_t seed, enum sabotage sabotage, void (*stop)
     return true;
 }
 
-static void test_stop_check_waits_for_a_restarted_node(void **state)
+TEST(test_stop_check_waits_for_a_restarted_node)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         assert_true(rolls_out_safely(seed, SABOTAGE_NONE, restart));
 }
 
-static void test_stop_check_waits_for_a_replaced_disk(void **state)
+TEST(test_stop_check_waits_for_a_replaced_disk)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         assert_true(rolls_out_safely(seed, SABOTAGE_NONE, replace_disk));
     assert_false(rolls_out_safely(1, SABOTAGE_LAGGARD_COUNTED, replace_disk));
 }
 
-static void test_stop_check_does_not_count_a_stopping_node(void **state)
+TEST(test_stop_check_does_not_count_a_stopping_node)
 {
-    (void)state;
     begin(1, SABOTAGE_NONE);
     /* Without the rest of a stop, node 1 stays connected and in sync, as it does while it waits for clients.
      */
@@ -130,20 +124,8 @@ static uint64_t time_to_lead_ms(enum sabotage sabotage)
     return sim_now_ns(fixture.sim) / MS - start_ms;
 }
 
-static void test_leadership_returns_after_the_delay(void **state)
+TEST(test_leadership_returns_after_the_delay)
 {
-    (void)state;
     assert_in_range(time_to_lead_ms(SABOTAGE_NONE), DELAY_MS, DELAY_MS + 2000);
     assert_true(time_to_lead_ms(SABOTAGE_RETURN_UNDELAYED) < DELAY_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_stop_check_waits_for_a_restarted_node),
-        cmocka_unit_test(test_stop_check_waits_for_a_replaced_disk),
-        cmocka_unit_test(test_stop_check_does_not_count_a_stopping_node),
-        cmocka_unit_test(test_leadership_returns_after_the_delay),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,20 +3,16 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define F(name) FAULT_BIT(FAULT_##name)
 
 static struct cluster_fixture fixture;
 
-static void test_scenario_names_round_trip(void **state)
+TEST(test_scenario_names_round_trip)
 {
     unsigned kind = SCENARIOS;
-    (void)state;
     for (unsigned k = 0; k < SCENARIOS; k++) {
         assert_true(scenario_parse(scenario_name((enum scenario_kind)k), &kind));
         assert_int_equal(kind, k);
@@ -24,10 +20,9 @@ static void test_scenario_names_round_trip(void **state)
     assert_false(scenario_parse("unknown", &kind));
 }
 
-static void test_scenario_with_disallowed_faults_is_not_chosen(void **state)
+TEST(test_scenario_with_disallowed_faults_is_not_chosen)
 {
     unsigned drawn[SCENARIOS] = {0};
-    (void)state;
     struct sim *sim = sim_create(7);
     assert_int_equal(scenario_choose(sim, F(ISOLATE), SCENARIO_DEPOSED_LEADER), SCENARIO_DEPOSED_LEADER);
     assert_int_equal(scenario_choose(sim, F(ISOLATE), SCENARIO_LOST_ACKS), NO_SCENARIO);
@@ -85,9 +80,8 @@ static void begin(uint64_t faults, enum scenario_kind scenario)
     begin_seed(3, faults, scenario);
 }
 
-static void test_deposed_leader_scenario_isolates_leader_and_heals(void **state)
+TEST(test_deposed_leader_scenario_isolates_leader_and_heals)
 {
-    (void)state;
     begin(F(ISOLATE), SCENARIO_DEPOSED_LEADER);
     assert_true(fixture_run_until(&fixture, 5000, is_in_progress));
     const struct sim_node *leader = fixture.nemesis.scenario.node;
@@ -110,9 +104,8 @@ static bool voter_was_crashed(struct cluster_fixture *g)
     return counters_get(&g->counters, "voters_crashed") > 0;
 }
 
-static void test_voter_crash_scenario_crashes_voter_after_election(void **state)
+TEST(test_voter_crash_scenario_crashes_voter_after_election)
 {
-    (void)state;
     begin(F(CRASH) | F(SPLIT), SCENARIO_VOTER_CRASH);
     assert_true(fixture_run_until(&fixture, 5000, is_in_progress));
     const struct sim_node *voter = fixture.nemesis.scenario.node;
@@ -134,10 +127,9 @@ static bool snapshots_were_taken(struct cluster_fixture *g)
     return counters_get(&g->counters, "scenario lost-acks complete") > 0;
 }
 
-static void test_lost_acks_scenario_drops_responses_and_restarts_nodes(void **state)
+TEST(test_lost_acks_scenario_drops_responses_and_restarts_nodes)
 {
     unsigned incarnations[FIXTURE_NODES];
-    (void)state;
     /* The scenario needs an idempotent producer that shares its topic with another producer, so try seeds
      * until the workload has one. */
     uint64_t seed = 1;
@@ -158,16 +150,4 @@ static void test_lost_acks_scenario_drops_responses_and_restarts_nodes(void **st
     for (unsigned i = 0; i < FIXTURE_NODES; i++)
         assert_true(fixture.cluster.nodes[i].incarnation > incarnations[i]);
     assert_healed(&fixture);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scenario_names_round_trip),
-        cmocka_unit_test(test_scenario_with_disallowed_faults_is_not_chosen),
-        cmocka_unit_test(test_deposed_leader_scenario_isolates_leader_and_heals),
-        cmocka_unit_test(test_voter_crash_scenario_crashes_voter_after_election),
-        cmocka_unit_test(test_lost_acks_scenario_drops_responses_and_restarts_nodes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

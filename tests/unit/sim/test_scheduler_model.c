@@ -1,10 +1,7 @@
 /* Tests the model of the scheduler with examples from the documentation of the original brokers. */
 #include "tests/model/scheduler.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct model q;
 
@@ -41,9 +38,8 @@ static const char *run(void)
     return text;
 }
 
-static void test_consumers_take_turns_within_the_best_priority(void **state)
+TEST(test_consumers_take_turns_within_the_best_priority)
 {
-    (void)state;
     start(MODEL_CLASSIC);
     join(0, 9);
     join(1, 2);
@@ -52,9 +48,8 @@ static void test_consumers_take_turns_within_the_best_priority(void **state)
     assert_string_equal(run(), "0b1c2b3c4a");
 }
 
-static void test_priority_and_rate_span_partitions(void **state)
+TEST(test_priority_and_rate_span_partitions)
 {
-    (void)state;
     start(MODEL_NATIVE);
     q.settings.rate = 10;
     join(0, 9);
@@ -67,9 +62,8 @@ static void test_priority_and_rate_span_partitions(void **state)
     assert_string_equal(run(), "0a");
 }
 
-static void test_limits_spare_what_a_consumer_takes(void **state)
+TEST(test_limits_spare_what_a_consumer_takes)
 {
-    (void)state;
     for (int limit = 0; limit < 3; limit++) {
         start(MODEL_CLASSIC);
         *(limit == 0 ? &q.settings.ttl_us : &q.settings.max_length) = limit > 0;
@@ -95,18 +89,16 @@ static int count_poisoned(enum model_profile_name profile, int key, int max_atte
     return q.messages[0].deliveries;
 }
 
-static void test_returned_message_goes_where_its_profile_says(void **state)
+TEST(test_returned_message_goes_where_its_profile_says)
 {
-    (void)state;
     assert_int_equal(count_poisoned(MODEL_CLASSIC, 0, 9), 9);
     assert_int_equal(count_poisoned(MODEL_QUORUM_UNLIMITED, 0, 9), 1);
     assert_int_equal(count_poisoned(MODEL_SQS, 0, 9), 3);
     assert_int_equal(count_poisoned(MODEL_SQS, 1, 9), 9);
 }
 
-static void test_failing_message_yields_to_lower_priorities(void **state)
+TEST(test_failing_message_yields_to_lower_priorities)
 {
-    (void)state;
     start(MODEL_QUORUM_UNLIMITED);
     join(0, 1);
     publish(1, (struct model_message){.priority = 1});
@@ -118,9 +110,8 @@ static void test_failing_message_yields_to_lower_priorities(void **state)
     assert_string_equal(run(), "1a");
 }
 
-static void test_single_consumer_is_preempted_only_in_a_quorum_queue(void **state)
+TEST(test_single_consumer_is_preempted_only_in_a_quorum_queue)
 {
-    (void)state;
     for (int is_quorum = 0; is_quorum < 2; is_quorum++) {
         start(is_quorum ? MODEL_QUORUM : MODEL_CLASSIC);
         q.settings.has_single_consumer = true;
@@ -134,9 +125,8 @@ static void test_single_consumer_is_preempted_only_in_a_quorum_queue(void **stat
     }
 }
 
-static void test_sticky_key_moves_when_its_consumer_leaves(void **state)
+TEST(test_sticky_key_moves_when_its_consumer_leaves)
 {
-    (void)state;
     start(MODEL_PULSAR);
     q.settings.is_sticky = true;
     join(0, 1);
@@ -146,18 +136,4 @@ static void test_sticky_key_moves_when_its_consumer_leaves(void **state)
     model_leave(&q, 0);
     assert_string_equal(run(), "0b1b");
     assert_int_equal(q.messages[0].failures, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_consumers_take_turns_within_the_best_priority),
-        cmocka_unit_test(test_priority_and_rate_span_partitions),
-        cmocka_unit_test(test_limits_spare_what_a_consumer_takes),
-        cmocka_unit_test(test_returned_message_goes_where_its_profile_says),
-        cmocka_unit_test(test_failing_message_yields_to_lower_priorities),
-        cmocka_unit_test(test_single_consumer_is_preempted_only_in_a_quorum_queue),
-        cmocka_unit_test(test_sticky_key_moves_when_its_consumer_leaves),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

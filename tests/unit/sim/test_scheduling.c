@@ -2,21 +2,17 @@
  * seeds instead, and prints the events if they are equal. */
 #include "tests/sim/scheduling/trial.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct cluster_fixture fixture;
 static uint64_t first_seed = 1, last_seed = 4 * FOCUSES;
 
-static void test_trials_follow_the_model(void **state)
+TEST(test_trials_follow_the_model)
 {
     unsigned failed = 0;
-    (void)state;
     for (uint64_t seed = first_seed; seed <= last_seed; seed++) {
         fixture_start(&fixture, seed, SABOTAGE_NONE, 0);
         struct trial *t =
@@ -36,10 +32,10 @@ static void test_trials_follow_the_model(void **state)
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_trials_follow_the_model)};
     if (argc == 3) {
         first_seed = strtoull(argv[1], NULL, 10);
         last_seed = strtoull(argv[2], NULL, 10);
+        return test_main(1, argv);
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -5,12 +5,9 @@
 #include "tests/sim/clients/producer.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The simulator ends every job after HUNG_MS, so a test of a hung disk must finish sooner. */
 enum { MS = FIXTURE_MS, SLOW_MS = 500, HUNG_MS = 10000, MOVED_WITHIN_MS = 7000 };
@@ -156,9 +153,8 @@ static void create_topic_within(struct sim_node *n, const char *name, uint32_t r
                     ms + count_split_votes(name) * SPLIT_VOTE_MS);
 }
 
-static void test_slow_or_hung_disk_loses_its_leaderships_under_load(void **state)
+TEST(test_slow_or_hung_disk_loses_its_leaderships_under_load)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         begin(seed, SABOTAGE_NONE);
         start_producer();
@@ -175,16 +171,14 @@ static void test_slow_or_hung_disk_loses_its_leaderships_under_load(void **state
     }
 }
 
-static void test_sabotaged_node_keeps_its_leaderships(void **state)
+TEST(test_sabotaged_node_keeps_its_leaderships)
 {
-    (void)state;
     begin(1, SABOTAGE_SLOW_DISK_LEADS);
     assert_false(loses_leaderships(SLOW_MS));
 }
 
-static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_relapse(void **state)
+TEST(test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_relapse)
 {
-    (void)state;
     begin(5, SABOTAGE_NONE);
     unsigned partitions = tally_of(victim).led - 1;
     for (uint64_t recovery_ms = 10000; recovery_ms <= 20000; recovery_ms *= 2) {
@@ -200,9 +194,8 @@ static void test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_re
 }
 
 /* The peers' figures are stale at first, because an idle cluster rarely probes. */
-static void test_nothing_moves_if_most_disks_are_slow(void **state)
+TEST(test_nothing_moves_if_most_disks_are_slow)
 {
-    (void)state;
     for (unsigned slow = 2; slow <= FIXTURE_NODES; slow++) {
         begin(slow, SABOTAGE_NONE);
         for (unsigned i = 0; i < slow; i++)
@@ -213,9 +206,8 @@ static void test_nothing_moves_if_most_disks_are_slow(void **state)
     }
 }
 
-static void test_frozen_process_is_not_taken_for_a_slow_disk(void **state)
+TEST(test_frozen_process_is_not_taken_for_a_slow_disk)
 {
-    (void)state;
     begin(6, SABOTAGE_NONE);
     set_sync_ms(victim, 20);
     for (unsigned i = 0; i < 10; i++) {
@@ -227,9 +219,8 @@ static void test_frozen_process_is_not_taken_for_a_slow_disk(void **state)
     }
 }
 
-static void test_slow_node_keeps_the_partitions_that_need_its_disk_anyway(void **state)
+TEST(test_slow_node_keeps_the_partitions_that_need_its_disk_anyway)
 {
-    (void)state;
     begin(7, SABOTAGE_NONE);
     create_topic_within(victim, "single", 1, 1000);
     static struct cluster_op op;
@@ -246,9 +237,8 @@ static void test_slow_node_keeps_the_partitions_that_need_its_disk_anyway(void *
     assert_int_equal(tally_of(victim).led_small, small);
 }
 
-static void test_topic_is_created_through_a_hung_node_and_led_by_others(void **state)
+TEST(test_topic_is_created_through_a_hung_node_and_led_by_others)
 {
-    (void)state;
     begin(8, SABOTAGE_NONE);
     assert_true(loses_leaderships(HUNG_MS));
     fixture_run(&fixture, 600);
@@ -263,9 +253,8 @@ static void test_topic_is_created_through_a_hung_node_and_led_by_others(void **s
 }
 
 /* A follower that applies entries early must not let its leader count them as stored. */
-static void test_slow_follower_acknowledges_only_durable_metadata(void **state)
+TEST(test_slow_follower_acknowledges_only_durable_metadata)
 {
-    (void)state;
     static struct cluster_op op;
     begin(9, SABOTAGE_NONE);
     assert_true(loses_leaderships(SLOW_MS));
@@ -283,9 +272,8 @@ static void test_slow_follower_acknowledges_only_durable_metadata(void **state)
     assert_true(log_durable_index(log) >= raft_group_commit_index(leader));
 }
 
-static void test_slow_node_wins_no_election_and_no_transfer(void **state)
+TEST(test_slow_node_wins_no_election_and_no_transfer)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         begin(seed, SABOTAGE_NONE);
         assert_true(loses_leaderships(60));
@@ -302,9 +290,8 @@ static void test_slow_node_wins_no_election_and_no_transfer(void **state)
 }
 
 /* The sabotage suppresses the verdict, on which a transfer must not depend. */
-static void test_drain_does_not_wait_for_a_hung_disk(void **state)
+TEST(test_drain_does_not_wait_for_a_hung_disk)
 {
-    (void)state;
     static struct cluster_op op;
     begin(10, SABOTAGE_SLOW_DISK_LEADS);
     start_producer();
@@ -328,9 +315,8 @@ static void depose_with_pending_write(uint64_t seed)
     fixture_run(&fixture, 200);
 }
 
-static void test_hung_controller_with_a_pending_write_serves_changes(void **state)
+TEST(test_hung_controller_with_a_pending_write_serves_changes)
 {
-    (void)state;
     static struct cluster_op op;
     depose_with_pending_write(11);
     struct cluster *c = victim->node->cluster;
@@ -364,9 +350,8 @@ static void test_hung_controller_with_a_pending_write_serves_changes(void **stat
     assert_string_equal(fixture.history.violation, "");
 }
 
-static void test_node_that_loses_power_gets_back_the_metadata_of_its_copy(void **state)
+TEST(test_node_that_loses_power_gets_back_the_metadata_of_its_copy)
 {
-    (void)state;
     depose_with_pending_write(17);
     create_topic_within(victim, "copied", FIXTURE_NODES, 500);
     assert_true(metadata_log_is_behind(&victim->node->cluster->metadata_log));
@@ -377,9 +362,8 @@ static void test_node_that_loses_power_gets_back_the_metadata_of_its_copy(void *
     assert_string_equal(fixture.history.violation, "");
 }
 
-static void test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either(void **state)
+TEST(test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either)
 {
-    (void)state;
     begin(12, SABOTAGE_NONE);
     for (unsigned i = 0; i < FIXTURE_NODES; i++)
         set_sync_ms(other_node(i), 60);
@@ -387,9 +371,8 @@ static void test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either
     assert_true(loses_leaderships(2000));
 }
 
-static void test_nothing_moves_if_all_disks_queue_their_syncs_under_load(void **state)
+TEST(test_nothing_moves_if_all_disks_queue_their_syncs_under_load)
 {
-    (void)state;
     begin(13, SABOTAGE_NONE);
     start_producer();
     for (unsigned i = 0; i < FIXTURE_NODES; i++) {
@@ -402,9 +385,8 @@ static void test_nothing_moves_if_all_disks_queue_their_syncs_under_load(void **
 }
 
 /* The slow node is first an end of the failed link, and then its relay. */
-static void test_slow_disk_loses_its_leaderships_while_a_link_is_relayed(void **state)
+TEST(test_slow_disk_loses_its_leaderships_while_a_link_is_relayed)
 {
-    (void)state;
     for (unsigned end = 0; end < 2; end++) {
         begin(14 + end, SABOTAGE_NONE);
         start_producer();
@@ -419,9 +401,8 @@ static void test_slow_disk_loses_its_leaderships_while_a_link_is_relayed(void **
     }
 }
 
-static void test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early(void **state)
+TEST(test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early)
 {
-    (void)state;
     static struct cluster_op op;
     begin(16, SABOTAGE_NONE);
     assert_true(loses_leaderships(HUNG_MS));
@@ -454,9 +435,8 @@ static bool survivors_lead_everything(struct cluster_fixture *g)
 }
 
 /* A vote must be durable before it is sent, which here takes far longer than the longest backoff. */
-static void test_election_completes_if_the_majority_needs_a_slow_disk(void **state)
+TEST(test_election_completes_if_the_majority_needs_a_slow_disk)
 {
-    (void)state;
     for (unsigned slow = 1; slow <= FIXTURE_NODES; slow += 2) {
         begin(16 + slow, SABOTAGE_NONE);
         for (unsigned i = 0; i < slow; i++)
@@ -466,28 +446,4 @@ static void test_election_completes_if_the_majority_needs_a_slow_disk(void **sta
         cluster_kill(other_node(2), UINT64_C(100000) * MS);
         assert_true(fixture_run_until(&fixture, 20000, survivors_lead_everything));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_slow_or_hung_disk_loses_its_leaderships_under_load),
-        cmocka_unit_test(test_sabotaged_node_keeps_its_leaderships),
-        cmocka_unit_test(test_idle_node_gets_its_leaderships_back_and_waits_longer_after_a_relapse),
-        cmocka_unit_test(test_nothing_moves_if_most_disks_are_slow),
-        cmocka_unit_test(test_frozen_process_is_not_taken_for_a_slow_disk),
-        cmocka_unit_test(test_slow_node_keeps_the_partitions_that_need_its_disk_anyway),
-        cmocka_unit_test(test_topic_is_created_through_a_hung_node_and_led_by_others),
-        cmocka_unit_test(test_slow_follower_acknowledges_only_durable_metadata),
-        cmocka_unit_test(test_slow_node_wins_no_election_and_no_transfer),
-        cmocka_unit_test(test_drain_does_not_wait_for_a_hung_disk),
-        cmocka_unit_test(test_hung_controller_with_a_pending_write_serves_changes),
-        cmocka_unit_test(test_node_that_loses_power_gets_back_the_metadata_of_its_copy),
-        cmocka_unit_test(test_disk_loses_its_leaderships_among_peers_that_are_not_fast_either),
-        cmocka_unit_test(test_nothing_moves_if_all_disks_queue_their_syncs_under_load),
-        cmocka_unit_test(test_slow_disk_loses_its_leaderships_while_a_link_is_relayed),
-        cmocka_unit_test(test_node_that_loses_power_gets_back_the_metadata_that_it_had_applied_early),
-        cmocka_unit_test(test_election_completes_if_the_majority_needs_a_slow_disk),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

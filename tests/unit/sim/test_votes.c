@@ -5,12 +5,9 @@
 #include "node/env/sabotage.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/sim/cluster_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MS = FIXTURE_MS };
 
@@ -45,9 +42,8 @@ static struct sim_node *elect_without_the_leader(struct cluster_fixture *g)
     return NULL;
 }
 
-static void test_checker_accepts_vote_that_survives_crash(void **state)
+TEST(test_checker_accepts_vote_that_survives_crash)
 {
-    (void)state;
     fixture_start(&fixture, 1, 0, 0);
     struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
@@ -57,9 +53,8 @@ static void test_checker_accepts_vote_that_survives_crash(void **state)
     assert_string_equal(fixture.history.violation, "");
 }
 
-static void test_checker_detects_vote_lost_in_crash(void **state)
+TEST(test_checker_detects_vote_lost_in_crash)
 {
-    (void)state;
     fixture_start(&fixture, 1, SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
@@ -69,9 +64,8 @@ static void test_checker_detects_vote_lost_in_crash(void **state)
 }
 
 /* A forgotten vote is not a violation if the node's disk may have lost synced data. */
-static void test_checker_accepts_lost_vote_if_disk_may_have_lost_data(void **state)
+TEST(test_checker_accepts_lost_vote_if_disk_may_have_lost_data)
 {
-    (void)state;
     fixture_start(&fixture, 1, SABOTAGE_VOTE_FORGOTTEN, 0);
     struct sim_node *voter = elect_without_the_leader(&fixture);
     assert_non_null(voter);
@@ -99,21 +93,9 @@ static bool finds_unsynced_voter(unsigned guards_off)
     return fixture_run_until(&fixture, 3000, has_unsynced_voter);
 }
 
-static void test_unsynced_vote_is_counted_only_if_durability_guard_is_disabled(void **state)
+TEST(test_unsynced_vote_is_counted_only_if_durability_guard_is_disabled)
 {
-    (void)state;
     assert_true(finds_unsynced_voter(GUARD_HOLD_UNTIL_DURABLE));
     assert_false(finds_unsynced_voter(0));
     assert_true(counters_get(&fixture.counters, "votes_counted") > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_checker_accepts_vote_that_survives_crash),
-        cmocka_unit_test(test_checker_detects_vote_lost_in_crash),
-        cmocka_unit_test(test_checker_accepts_lost_vote_if_disk_may_have_lost_data),
-        cmocka_unit_test(test_unsynced_vote_is_counted_only_if_durability_guard_is_disabled),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,13 +4,11 @@
 #include "proto/batch.h"
 #include "proto/util/memory.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct crash_append {
     struct log_append_req req;

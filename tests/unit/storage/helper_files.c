@@ -2,12 +2,10 @@
 #include "tests/unit/storage/helper_files.h"
 #include "proto/util/memory.h"
 #include <fcntl.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 uint64_t helper_file_size(const char *path)
 {

@@ -1,9 +1,6 @@
 /* Implements the fixture and the model of the rewrite tests. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/storage/helper_rewrite.h"
 #include "node/storage/disk_reserve.h"

@@ -3,12 +3,10 @@
 #include "node/env/env_ops.h"
 #include "proto/util/memory.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const uint64_t patience_ns = 60 * NS_PER_S;
 

@@ -48,7 +48,6 @@ struct wal_test {
 /* These are cmocka fixtures. The process is not started yet. */
 int wal_test_create(void **state);
 int wal_test_destroy(void **state);
-#define WAL_TEST(name) cmocka_unit_test_setup_teardown(name, wal_test_create, wal_test_destroy)
 
 int wal_test_open_wal(struct wal_test *t); /* The blocking first step of wal_test_try_start. */
 /* Starts a process, and opens all logs unless the WAL cannot be opened. Returns the result of wal_open. */

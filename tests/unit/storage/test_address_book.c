@@ -2,10 +2,8 @@
 #include "node/storage/directory/address_book.h"
 #include "proto/error.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct fixture {
     struct sim *sim;
@@ -38,7 +36,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_book_reads_back_as_written(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_book_reads_back_as_written)
 {
     struct fixture *f = *state;
     struct address_book book;
@@ -63,7 +63,7 @@ static void assert_corrupt(struct env *env)
     assert_int_equal(book.node_count + book.retired.count, 0);
 }
 
-static void test_book_is_corrupt_after_any_flipped_bit_or_truncation(void **state)
+TEST(test_book_is_corrupt_after_any_flipped_bit_or_truncation)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -86,7 +86,7 @@ static void test_book_is_corrupt_after_any_flipped_bit_or_truncation(void **stat
     env_file_close(f->env, file);
 }
 
-static void test_unreadable_book_is_corrupt_until_it_is_written_again(void **state)
+TEST(test_unreadable_book_is_corrupt_until_it_is_written_again)
 {
     struct fixture *f = *state;
     struct address_book book = {0};
@@ -94,16 +94,4 @@ static void test_unreadable_book_is_corrupt_until_it_is_written_again(void **sta
     assert_corrupt(f->env);
     assert_int_equal(address_book_write(f->env, "/data", &book), 0);
     assert_int_equal(address_book_read(f->env, "/data", &book), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_book_reads_back_as_written, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_book_is_corrupt_after_any_flipped_bit_or_truncation, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_unreadable_book_is_corrupt_until_it_is_written_again, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

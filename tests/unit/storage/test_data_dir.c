@@ -38,7 +38,9 @@ static int open_dir(struct fixture *f, struct test_dir *p, uint32_t node, const 
     return status;
 }
 
-static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_data_dir_of_other_node_or_cluster_is_rejected)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -99,7 +101,7 @@ static int inspect(struct fixture *f, struct test_dir *p, const char *name)
     return inspect_path(f->env, path, &(struct inspect_callbacks){0}, NULL, &summary, &p->error);
 }
 
-static void test_data_dir_of_other_version_is_rejected_and_left_untouched(void **state)
+TEST(test_data_dir_of_other_version_is_rejected_and_left_untouched)
 {
     static const struct {
         const char *lines, *message;
@@ -134,7 +136,7 @@ static void on_raised(struct data_dir_level_req *req, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_raised_level_survives_corrupt_identity(void **state)
+TEST(test_raised_level_survives_corrupt_identity)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -151,7 +153,7 @@ static void test_raised_level_survives_corrupt_identity(void **state)
     expect_untouched(f, &p, "needs feature level 1000");
 }
 
-static void test_later_level_of_further_core_is_found(void **state)
+TEST(test_later_level_of_further_core_is_found)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -165,7 +167,7 @@ static void test_later_level_of_further_core_is_found(void **state)
     assert_non_null(strstr(p.error.message, "cores/1 needs feature level 1000"));
 }
 
-static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle(void **state)
+TEST(test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -189,7 +191,7 @@ static void test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obst
     data_dir_close(dir);
 }
 
-static void test_data_dir_cannot_be_opened_twice(void **state)
+TEST(test_data_dir_cannot_be_opened_twice)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -202,7 +204,7 @@ static void test_data_dir_cannot_be_opened_twice(void **state)
     data_dir_close(dir);
 }
 
-static void test_data_dir_with_unrelated_files_is_rejected(void **state)
+TEST(test_data_dir_with_unrelated_files_is_rejected)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -219,7 +221,7 @@ static void test_data_dir_with_unrelated_files_is_rejected(void **state)
     data_dir_close(dir);
 }
 
-static void test_data_dir_with_corrupt_identity_is_rejected(void **state)
+TEST(test_data_dir_with_corrupt_identity_is_rejected)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -251,7 +253,7 @@ static void write_journal(const struct test_dir *p, uint64_t owner)
 }
 
 /* The journal header also records the directory's owner. */
-static void test_lost_identity_file_is_restored_from_journal(void **state)
+TEST(test_lost_identity_file_is_restored_from_journal)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -282,7 +284,7 @@ static void test_lost_identity_file_is_restored_from_journal(void **state)
     }
 }
 
-static void test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched(void **state)
+TEST(test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -303,7 +305,7 @@ static void note_group(void *data, uint64_t raft_group_id)
     *(uint64_t *)data += raft_group_id;
 }
 
-static void test_data_dir_opens_despite_bit_flip_in_page_cache(void **state)
+TEST(test_data_dir_opens_despite_bit_flip_in_page_cache)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -317,7 +319,7 @@ static void test_data_dir_opens_despite_bit_flip_in_page_cache(void **state)
     data_dir_close(dir);
 }
 
-static void test_data_dir_lists_replicas_and_requires_their_journal(void **state)
+TEST(test_data_dir_lists_replicas_and_requires_their_journal)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -342,7 +344,7 @@ static void test_data_dir_lists_replicas_and_requires_their_journal(void **state
 }
 
 /* A new replica has no directory while its entries are only in the WAL. */
-static void test_data_dir_with_wal_files_requires_its_journal(void **state)
+TEST(test_data_dir_with_wal_files_requires_its_journal)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -359,7 +361,7 @@ static void test_data_dir_with_wal_files_requires_its_journal(void **state)
     assert_non_null(strstr(p.error.message, "journal"));
 }
 
-static void test_data_dir_open_rejects_invalid_arguments(void **state)
+TEST(test_data_dir_open_rejects_invalid_arguments)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -369,28 +371,4 @@ static void test_data_dir_open_rejects_invalid_arguments(void **state)
     assert_int_equal(open_dir(f, &p, 2, "a\nb", &dir), ERR_INVALID_ARGUMENT);
     p.path[0] = '\0';
     assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_INVALID_ARGUMENT);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_data_dir_of_other_node_or_cluster_is_rejected),
-        TEST(test_raised_level_survives_corrupt_identity),
-        TEST(test_later_level_of_further_core_is_found),
-        TEST(test_data_dir_cannot_be_opened_twice),
-        TEST(test_data_dir_of_other_version_is_rejected_and_left_untouched),
-        TEST(test_new_data_dir_is_at_lowest_level_at_once_and_old_copy_is_no_obstacle),
-        TEST(test_data_dir_with_unrelated_files_is_rejected),
-        TEST(test_data_dir_with_corrupt_identity_is_rejected),
-        TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),
-        TEST(test_lost_identity_file_is_restored_from_journal),
-        TEST(test_data_dir_without_identity_or_current_copy_is_rejected_and_left_untouched),
-        TEST(test_data_dir_lists_replicas_and_requires_their_journal),
-        TEST(test_data_dir_with_wal_files_requires_its_journal),
-        TEST(test_data_dir_open_rejects_invalid_arguments),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,11 +4,9 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { DISK = 4 << 20, RESERVE = 64 * 1024, FILE_BYTES = RESERVE / 4 };
 
@@ -54,6 +52,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static uint64_t free_bytes(struct fixture *f)
 {
     uint64_t bytes;
@@ -69,7 +69,7 @@ static enum disk_space leave(struct fixture *f, uint64_t bytes)
     return disk_reserve_space(f->reserve);
 }
 
-static void test_space_falls_by_level_and_recovers_with_a_margin(void **state)
+TEST(test_space_falls_by_level_and_recovers_with_a_margin)
 {
     struct fixture *f = *state;
     assert_int_equal(leave(f, RESERVE), DISK_SPACE_OK);
@@ -80,7 +80,7 @@ static void test_space_falls_by_level_and_recovers_with_a_margin(void **state)
     assert_int_equal(leave(f, RESERVE + RESERVE / 8), DISK_SPACE_OK);
 }
 
-static void test_disk_filled_by_another_process_releases_the_file(void **state)
+TEST(test_disk_filled_by_another_process_releases_the_file)
 {
     struct fixture *f = *state;
     assert_int_equal(free_bytes(f), DISK - FILE_BYTES);
@@ -90,7 +90,7 @@ static void test_disk_filled_by_another_process_releases_the_file(void **state)
     assert_int_equal(free_bytes(f), DISK - FILE_BYTES);
 }
 
-static void test_open_on_a_full_disk_releases_the_file_immediately(void **state)
+TEST(test_open_on_a_full_disk_releases_the_file_immediately)
 {
     struct fixture *f = *state;
     close_reserve(f);
@@ -99,7 +99,7 @@ static void test_open_on_a_full_disk_releases_the_file_immediately(void **state)
     assert_int_equal(free_bytes(f), FILE_BYTES);
 }
 
-static void test_charged_bytes_count_until_the_next_measurement(void **state)
+TEST(test_charged_bytes_count_until_the_next_measurement)
 {
     struct fixture *f = *state;
     disk_reserve_charge(f->reserve, DISK - RESERVE);
@@ -109,7 +109,7 @@ static void test_charged_bytes_count_until_the_next_measurement(void **state)
     assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
 }
 
-static void test_unwritten_bytes_count_in_every_measurement(void **state)
+TEST(test_unwritten_bytes_count_in_every_measurement)
 {
     struct fixture *f = *state;
     disk_reserve_note_unwritten(f->reserve, DISK - RESERVE + 1);
@@ -118,7 +118,7 @@ static void test_unwritten_bytes_count_in_every_measurement(void **state)
     assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
 }
 
-static void test_setting_is_limited_by_the_disk_and_zero_disables_it(void **state)
+TEST(test_setting_is_limited_by_the_disk_and_zero_disables_it)
 {
     struct fixture *f = *state;
     close_reserve(f);
@@ -134,7 +134,7 @@ static void on_other_closed(void *data)
     (void)data;
 }
 
-static void test_cores_of_a_host_share_one_file_and_their_charges(void **state)
+TEST(test_cores_of_a_host_share_one_file_and_their_charges)
 {
     struct fixture *f = *state;
     static struct disk_state shared;
@@ -152,19 +152,4 @@ static void test_cores_of_a_host_share_one_file_and_their_charges(void **state)
     assert_int_equal(leave(f, DISK), DISK_SPACE_LOW);
     disk_reserve_close(other, on_other_closed, NULL);
     assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_space_falls_by_level_and_recovers_with_a_margin),
-        TEST(test_disk_filled_by_another_process_releases_the_file),
-        TEST(test_open_on_a_full_disk_releases_the_file_immediately),
-        TEST(test_charged_bytes_count_until_the_next_measurement),
-        TEST(test_unwritten_bytes_count_in_every_measurement),
-        TEST(test_setting_is_limited_by_the_disk_and_zero_disables_it),
-        TEST(test_cores_of_a_host_share_one_file_and_their_charges),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

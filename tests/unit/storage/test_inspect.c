@@ -129,7 +129,9 @@ static void filled(struct fixture *f, bool clean)
         fixture_crash(f);
 }
 
-static void test_inspect_reports_all_batches_of_intact_log(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_inspect_reports_all_batches_of_intact_log)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -157,7 +159,7 @@ static void test_inspect_reports_all_batches_of_intact_log(void **state)
     assert_true(index_entries > 0 || !clean || s.bytes <= 2 * INDEX_GAP);
 }
 
-static void test_inspect_reports_position_of_bit_flip(void **state)
+TEST(test_inspect_reports_position_of_bit_flip)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -172,7 +174,7 @@ static void test_inspect_reports_position_of_bit_flip(void **state)
     assert_true(seen.problem_position <= at);
 }
 
-static void test_inspect_reports_missing_segment_as_corruption(void **state)
+TEST(test_inspect_reports_missing_segment_as_corruption)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -193,7 +195,7 @@ static void test_inspect_reports_missing_segment_as_corruption(void **state)
     assert_non_null(strstr(seen.last_problem, "missing"));
 }
 
-static void test_inspect_reports_forged_segment_as_corruption(void **state)
+TEST(test_inspect_reports_forged_segment_as_corruption)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -215,7 +217,7 @@ static void test_inspect_reports_forged_segment_as_corruption(void **state)
     assert_non_null(strstr(seen.last_problem, "older copy"));
 }
 
-static void test_inspect_reports_torn_tail_as_note_not_corruption(void **state)
+TEST(test_inspect_reports_torn_tail_as_note_not_corruption)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -235,7 +237,7 @@ static void test_inspect_reports_torn_tail_as_note_not_corruption(void **state)
     assert_int_equal(seen.problem_position, end);
 }
 
-static void test_inspect_reports_identity_journal_and_logs_of_data_directory(void **state)
+TEST(test_inspect_reports_identity_journal_and_logs_of_data_directory)
 {
     struct fixture *f = *state;
     struct data_dir *dir;
@@ -282,7 +284,7 @@ static void test_inspect_reports_identity_journal_and_logs_of_data_directory(voi
     data_dir_close(dir);
 }
 
-static void test_inspect_rejects_unrelated_path(void **state)
+TEST(test_inspect_rejects_unrelated_path)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -294,21 +296,4 @@ static void test_inspect_rejects_unrelated_path(void **state)
     inspect(f, path, &seen, ERR_NOT_FOUND);
     helper_fill(path, 0, "x", 1);
     inspect(f, path, &seen, ERR_INVALID_ARGUMENT);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_inspect_reports_all_batches_of_intact_log),
-        TEST(test_inspect_reports_position_of_bit_flip),
-        TEST(test_inspect_reports_missing_segment_as_corruption),
-        TEST(test_inspect_reports_forged_segment_as_corruption),
-        TEST(test_inspect_reports_torn_tail_as_note_not_corruption),
-        TEST(test_inspect_reports_identity_journal_and_logs_of_data_directory),
-        TEST(test_inspect_rejects_unrelated_path),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -96,6 +96,8 @@ static int node_destroy(void **state)
     return fixture_destroy(state);
 }
 
+TEST_FIXTURE(node_create, node_destroy);
+
 static void write_entry(struct crashed_node *n, unsigned i)
 {
     helper_fill(n->segment, i * n->entry_bytes, n->log.data + i * n->entry_bytes, n->entry_bytes);
@@ -168,7 +170,7 @@ static void expect_problem(struct crashed_node *n, const char *path, uint64_t po
 
 /* ---- tests ---- */
 
-static void test_inspect_reports_records_of_wal_file_and_directory(void **state)
+TEST(test_inspect_reports_records_of_wal_file_and_directory)
 {
     struct crashed_node *n = *state;
     char damaged[FORMAT_PATH_MAX];
@@ -187,7 +189,7 @@ static void test_inspect_reports_records_of_wal_file_and_directory(void **state)
     }
 }
 
-static void test_inspect_accepts_segment_whose_holes_the_wal_covers(void **state)
+TEST(test_inspect_accepts_segment_whose_holes_the_wal_covers)
 {
     struct crashed_node *n = *state;
 
@@ -197,7 +199,7 @@ static void test_inspect_accepts_segment_whose_holes_the_wal_covers(void **state
     assert_int_equal(seen.summary.corruptions + seen.summary.notes, 0);
 }
 
-static void test_inspect_checks_segment_after_the_range_of_the_wal(void **state)
+TEST(test_inspect_checks_segment_after_the_range_of_the_wal)
 {
     struct crashed_node *n = *state;
     struct slice bypassed =
@@ -213,7 +215,7 @@ static void test_inspect_checks_segment_after_the_range_of_the_wal(void **state)
     assert_non_null(strstr(inspect(n, n->data).problem, "entry 5 (offset 8) is corrupt"));
 }
 
-static void test_inspect_reports_missing_entries_whose_records_are_fenced(void **state)
+TEST(test_inspect_reports_missing_entries_whose_records_are_fenced)
 {
     struct crashed_node *n = *state;
 
@@ -223,7 +225,7 @@ static void test_inspect_reports_missing_entries_whose_records_are_fenced(void *
     assert_non_null(strstr(seen.problem, "entries 1 to 4 had been synced and are missing"));
 }
 
-static void test_inspect_reports_position_of_corrupt_wal_record(void **state)
+TEST(test_inspect_reports_position_of_corrupt_wal_record)
 {
     struct crashed_node *n = *state;
 
@@ -236,7 +238,7 @@ static void test_inspect_reports_position_of_corrupt_wal_record(void **state)
     assert_int_equal(inspect(n, n->data).summary.corruptions, 1);
 }
 
-static void test_inspect_reports_torn_frame_as_note_unless_it_was_synced(void **state)
+TEST(test_inspect_reports_torn_frame_as_note_unless_it_was_synced)
 {
     struct crashed_node *n = *state;
 
@@ -248,7 +250,7 @@ static void test_inspect_reports_torn_frame_as_note_unless_it_was_synced(void **
     assert_int_equal(seen.summary.notes, 1);
 }
 
-static void test_inspect_reports_truncated_and_missing_wal_file(void **state)
+TEST(test_inspect_reports_truncated_and_missing_wal_file)
 {
     struct crashed_node *n = *state;
 
@@ -271,7 +273,7 @@ static void recycle_wal_file(void *data, const struct inspect_journal *journal)
     assert_int_equal(remove(n->wal_file), 0);
 }
 
-static void test_inspect_accepts_wal_file_that_is_recycled_meanwhile(void **state)
+TEST(test_inspect_accepts_wal_file_that_is_recycled_meanwhile)
 {
     static const struct inspect_callbacks callbacks = {.journal = recycle_wal_file};
     struct crashed_node *n = *state;
@@ -296,7 +298,7 @@ static void delete_replica(void *data, const struct inspect_journal *journal)
     fixture_sync_journal(n->fixture, journal_delete_group(n->fixture->journal, GROUP));
 }
 
-static void test_inspect_accepts_replica_that_is_deleted_meanwhile(void **state)
+TEST(test_inspect_accepts_replica_that_is_deleted_meanwhile)
 {
     static const struct inspect_callbacks callbacks = {.journal = delete_replica};
     struct crashed_node *n = *state;
@@ -305,23 +307,4 @@ static void test_inspect_accepts_replica_that_is_deleted_meanwhile(void **state)
 
     assert_int_equal(inspect_path(n->fixture->env, n->data, &callbacks, n, &summary, &error), 0);
     assert_int_equal(summary.corruptions, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, node_create, node_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_inspect_reports_records_of_wal_file_and_directory),
-        TEST(test_inspect_accepts_segment_whose_holes_the_wal_covers),
-        TEST(test_inspect_checks_segment_after_the_range_of_the_wal),
-        TEST(test_inspect_reports_missing_entries_whose_records_are_fenced),
-        TEST(test_inspect_reports_position_of_corrupt_wal_record),
-        TEST(test_inspect_reports_torn_frame_as_note_unless_it_was_synced),
-        TEST(test_inspect_reports_truncated_and_missing_wal_file),
-        TEST(test_inspect_accepts_wal_file_that_is_recycled_meanwhile),
-        TEST(test_inspect_accepts_replica_that_is_deleted_meanwhile),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

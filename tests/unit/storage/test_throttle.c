@@ -4,13 +4,10 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MIB = 1 << 20, CHUNK = 64 * 1024, MIN = 4 * MIB, MAX = 64 * MIB, READERS = 3 };
 static const uint64_t fast_ns = NS_PER_MS / 5, slow_ns = 50 * NS_PER_MS;
@@ -50,6 +47,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void on_admitted(struct throttle_req *req)
 {
     struct greedy_reader *r = container_of(req, struct greedy_reader, req);
@@ -85,7 +84,7 @@ static void run(struct fixture *f, unsigned seconds, uint64_t latency_ns)
 #define assert_about(value, expected)                                                                        \
     assert_in_range(value, UINT64_C(95) * (expected) / 100, UINT64_C(105) * (expected) / 100)
 
-static void test_throttle_starts_at_maximum_rate_while_appends_are_fast(void **state)
+TEST(test_throttle_starts_at_maximum_rate_while_appends_are_fast)
 {
     struct fixture *f = *state;
     run(f, 1, fast_ns);
@@ -94,7 +93,7 @@ static void test_throttle_starts_at_maximum_rate_while_appends_are_fast(void **s
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_of_one_core_runs_at_its_part(void **state)
+TEST(test_throttle_of_one_core_runs_at_its_part)
 {
     struct fixture *f = *state;
     env_set_core_count(f->throttle.env, 4);
@@ -103,7 +102,7 @@ static void test_throttle_of_one_core_runs_at_its_part(void **state)
     assert_about(r->bytes, MAX / 4);
 }
 
-static void test_throttle_falls_to_minimum_under_congestion_and_recovers(void **state)
+TEST(test_throttle_falls_to_minimum_under_congestion_and_recovers)
 {
     struct fixture *f = *state;
     run(f, 1, fast_ns);
@@ -116,7 +115,7 @@ static void test_throttle_falls_to_minimum_under_congestion_and_recovers(void **
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_stays_at_maximum_if_disk_is_always_slow(void **state)
+TEST(test_throttle_stays_at_maximum_if_disk_is_always_slow)
 {
     struct fixture *f = *state;
     run(f, 1, slow_ns);
@@ -125,7 +124,7 @@ static void test_throttle_stays_at_maximum_if_disk_is_always_slow(void **state)
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_io(void **state)
+TEST(test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_io)
 {
     struct fixture *f = *state;
     struct greedy_reader *normal = start_reader(f, 0, THROTTLE_NORMAL);
@@ -136,7 +135,7 @@ static void test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_i
     assert_about(normal->bytes, MIN);
 }
 
-static void test_throttle_applies_new_limits_to_waiting_requests(void **state)
+TEST(test_throttle_applies_new_limits_to_waiting_requests)
 {
     struct fixture *f = *state;
     struct greedy_reader *r = start_reader(f, 0, THROTTLE_NORMAL);
@@ -149,7 +148,7 @@ static void test_throttle_applies_new_limits_to_waiting_requests(void **state)
     assert_about(r->bytes, 2 * MAX);
 }
 
-static void test_throttle_corrects_wrong_size_estimate_on_release(void **state)
+TEST(test_throttle_corrects_wrong_size_estimate_on_release)
 {
     struct fixture *f = *state;
     struct greedy_reader *r = start_reader(f, 0, THROTTLE_NORMAL);
@@ -161,7 +160,7 @@ static void test_throttle_corrects_wrong_size_estimate_on_release(void **state)
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_shares_rate_equally_after_request_is_canceled(void **state)
+TEST(test_throttle_shares_rate_equally_after_request_is_canceled)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < READERS; i++)
@@ -171,26 +170,4 @@ static void test_throttle_shares_rate_equally_after_request_is_canceled(void **s
     assert_about(f->readers[0].bytes, MAX / 2);
     assert_int_equal(f->readers[1].bytes, 0);
     assert_about(f->readers[2].bytes, MAX / 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_throttle_starts_at_maximum_rate_while_appends_are_fast, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_of_one_core_runs_at_its_part, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_falls_to_minimum_under_congestion_and_recovers, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_stays_at_maximum_if_disk_is_always_slow, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_io,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_applies_new_limits_to_waiting_requests, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_corrects_wrong_size_estimate_on_release, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_shares_rate_equally_after_request_is_canceled, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

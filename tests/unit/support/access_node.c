@@ -3,10 +3,8 @@
 #include "node/service/access/access_admin.h"
 #include "proto/error.h"
 #include "tests/unit/support/access_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 20000 };
 

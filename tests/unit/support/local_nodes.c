@@ -11,16 +11,14 @@
 #include "tests/unit/free_port.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <arpa/inet.h>
-#include <setjmp.h>
 #include <sodium.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { READY_MS = 20000 };
 

@@ -2,12 +2,10 @@
 #include "tests/unit/support/message_text.h"
 #include "proto/kafka/tables.h"
 #include "proto/schema/client.pb-c.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 const struct text_variable *text_variable_find(const struct text_variable *variables, const char *name)
 {

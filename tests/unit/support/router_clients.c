@@ -2,12 +2,10 @@
 #include "node/cluster/routing/routing_lease.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SETTINGS_MAX = 8 };
 

@@ -3,12 +3,10 @@
 #include "tests/unit/support/certificates.h"
 #include "tests/unit/support/secure_config.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static const char *listener_protocol;
 static struct certificate authority, server_certificate, alice_certificate;

@@ -7,10 +7,8 @@
 #include "node/service/data/produce.h"
 #include "node/storage/log/log_aborts.h"
 #include "node/transaction/runtime.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { ATTEMPTS_MAX = 20 };
 

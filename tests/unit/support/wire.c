@@ -1,10 +1,8 @@
 /* Implements test connections and the helpers that run the event loop. */
 #include "tests/unit/support/wire.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 20000 };
 

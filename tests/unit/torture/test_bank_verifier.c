@@ -1,12 +1,10 @@
 /* Tests that the torture test's bank verifier detects each kind of violation. */
 #include "tests/torture/bank/verifier.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CAPACITY = 10, ACKED = 0, UNKNOWN = 1, ABORTED = 2, OPEN = 3, FRESH = 4 };
 
@@ -57,6 +55,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static struct bank_verdict check(struct fixture *f, bool is_clean)
 {
     struct bank_verdict verdict = bank_view_check(&f->view, f->view.balances);
@@ -64,9 +64,8 @@ static struct bank_verdict check(struct fixture *f, bool is_clean)
     return verdict;
 }
 
-static void test_entries_of_a_transfer_cancel_out_in_different_partitions(void **state)
+TEST(test_entries_of_a_transfer_cancel_out_in_different_partitions)
 {
-    (void)state;
     for (uint64_t number = 0; number < 10000; number++) {
         struct bank_entry debit = bank_entry_of(number, BANK_DEBIT),
                           credit = bank_entry_of(number, BANK_CREDIT);
@@ -75,14 +74,14 @@ static void test_entries_of_a_transfer_cancel_out_in_different_partitions(void *
     }
 }
 
-static void test_transfer_with_unknown_outcome_may_be_absent_or_complete(void **state)
+TEST(test_transfer_with_unknown_outcome_may_be_absent_or_complete)
 {
     assert_int_equal(check(*state, true).visible, 1);
     read_transfer(*state, UNKNOWN);
     assert_int_equal(check(*state, true).visible, 2);
 }
 
-static void test_transfer_with_one_side_is_torn(void **state)
+TEST(test_transfer_with_one_side_is_torn)
 {
     read_entry(*state, UNKNOWN, BANK_DEBIT);
     struct bank_verdict verdict = check(*state, false);
@@ -90,7 +89,7 @@ static void test_transfer_with_one_side_is_torn(void **state)
     assert_int_equal(verdict.first_violated, UNKNOWN);
 }
 
-static void test_torn_transfers_that_cancel_out_give_a_wrong_sum_between_them(void **state)
+TEST(test_torn_transfers_that_cancel_out_give_a_wrong_sum_between_them)
 {
     uint64_t other = FRESH;
     while (bank_entry_of(other, BANK_CREDIT).amount != bank_entry_of(UNKNOWN, BANK_CREDIT).amount) {
@@ -103,44 +102,44 @@ static void test_torn_transfers_that_cancel_out_give_a_wrong_sum_between_them(vo
     assert_int_equal(check(*state, false).wrong_sums, 2); /* After UNKNOWN and after ABORTED. */
 }
 
-static void test_acknowledged_transfer_without_entries_is_lost(void **state)
+TEST(test_acknowledged_transfer_without_entries_is_lost)
 {
     acknowledge(*state, FRESH);
     assert_int_equal(check(*state, false).lost, 1);
 }
 
-static void test_aborted_transfer_must_not_be_visible(void **state)
+TEST(test_aborted_transfer_must_not_be_visible)
 {
     read_transfer(*state, ABORTED);
     assert_int_equal(check(*state, false).aborted, 1);
 }
 
-static void test_transfer_without_a_commit_must_not_be_visible(void **state)
+TEST(test_transfer_without_a_commit_must_not_be_visible)
 {
     read_transfer(*state, OPEN);
     assert_int_equal(check(*state, false).aborted, 1);
 }
 
-static void test_commit_of_a_zombie_must_not_be_acknowledged(void **state)
+TEST(test_commit_of_a_zombie_must_not_be_acknowledged)
 {
     acknowledge(*state, ABORTED);
     assert_int_equal(check(*state, false).aborted, 1);
 }
 
-static void test_entry_read_before_its_commit_is_early(void **state)
+TEST(test_entry_read_before_its_commit_is_early)
 {
     read_transfer(*state, OPEN);
     acknowledge(*state, OPEN);
     assert_int_equal(check(*state, false).early, 2);
 }
 
-static void test_transfer_read_twice_is_duplicated(void **state)
+TEST(test_transfer_read_twice_is_duplicated)
 {
     read_transfer(*state, ACKED);
     assert_int_equal(check(*state, false).duplicated, 1);
 }
 
-static void test_entry_that_no_producer_sent_is_altered(void **state)
+TEST(test_entry_that_no_producer_sent_is_altered)
 {
     struct fixture *f = *state;
     bank_view_read(&f->view, "0 0 +999", strlen("0 0 +999"));
@@ -149,32 +148,11 @@ static void test_entry_that_no_producer_sent_is_altered(void **state)
     assert_int_equal(check(f, false).altered, 3);
 }
 
-static void test_table_that_lacks_a_transfer_has_wrong_balances(void **state)
+TEST(test_table_that_lacks_a_transfer_has_wrong_balances)
 {
     struct fixture *f = *state;
     const int64_t table[BANK_ACCOUNTS] = {0};
     struct bank_verdict verdict = bank_view_check(&f->view, table);
     assert_int_equal(verdict.wrong_balances, 2);
     assert_false(bank_verdict_is_clean(&verdict));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_entries_of_a_transfer_cancel_out_in_different_partitions),
-        TEST(test_transfer_with_unknown_outcome_may_be_absent_or_complete),
-        TEST(test_transfer_with_one_side_is_torn),
-        TEST(test_torn_transfers_that_cancel_out_give_a_wrong_sum_between_them),
-        TEST(test_acknowledged_transfer_without_entries_is_lost),
-        TEST(test_aborted_transfer_must_not_be_visible),
-        TEST(test_transfer_without_a_commit_must_not_be_visible),
-        TEST(test_commit_of_a_zombie_must_not_be_acknowledged),
-        TEST(test_entry_read_before_its_commit_is_early),
-        TEST(test_transfer_read_twice_is_duplicated),
-        TEST(test_entry_that_no_producer_sent_is_altered),
-        TEST(test_table_that_lacks_a_transfer_has_wrong_balances),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

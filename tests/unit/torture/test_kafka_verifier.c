@@ -2,12 +2,10 @@
 #include "tests/torture/kafka_verifier.h"
 
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define ENTER(verifier, ...) enter_lines(verifier, (const char *const[]){__VA_ARGS__, NULL})
 
@@ -46,6 +44,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static struct verifier_result verdict(const struct kafka_verifier *verifier)
 {
     return verifier_check(&verifier->produced, &verifier->consumed);
@@ -57,7 +57,7 @@ static void query(struct commits *commits, uint64_t offset)
     commits_query_end(commits, (const uint64_t[VERIFIER_PARTITIONS_MAX]){[3] = offset});
 }
 
-static void test_redelivery_of_uncommitted_record_is_allowed(void **state)
+TEST(test_redelivery_of_uncommitted_record_is_allowed)
 {
     struct kafka_verifier *verifier = *state;
     ENTER(verifier, "record 3 0 0 k v0", "commit 3 1", "record 3 1 1 k v1", "record 3 1 1 k v1",
@@ -71,13 +71,13 @@ static void test_redelivery_of_uncommitted_record_is_allowed(void **state)
     assert_int_equal(verifier->errors, 0);
 }
 
-static void test_record_that_is_never_received_counts_as_lost(void **state)
+TEST(test_record_that_is_never_received_counts_as_lost)
 {
     ENTER(*state, "record 3 1 1 k v1");
     assert_int_equal(verdict(*state).lost, 1);
 }
 
-static void test_record_acknowledged_without_offset_must_be_received(void **state)
+TEST(test_record_acknowledged_without_offset_must_be_received)
 {
     ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "ack 3 -1001 2");
     assert_int_equal(verdict(*state).lost, 1);
@@ -85,44 +85,44 @@ static void test_record_acknowledged_without_offset_must_be_received(void **stat
     assert_int_equal(verdict(*state).lost, 0);
 }
 
-static void test_same_record_at_two_offsets_counts_as_duplicate(void **state)
+TEST(test_same_record_at_two_offsets_counts_as_duplicate)
 {
     ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "record 3 2 1 k v1");
     assert_int_equal(verdict(*state).duplicated, 1);
 }
 
-static void test_swapped_records_count_as_out_of_order(void **state)
+TEST(test_swapped_records_count_as_out_of_order)
 {
     ENTER(*state, "record 3 0 1 k v1", "record 3 1 0 k v0");
     assert_int_equal(verdict(*state).out_of_order, 1);
 }
 
-static void test_different_record_at_same_offset_counts_as_out_of_order(void **state)
+TEST(test_different_record_at_same_offset_counts_as_out_of_order)
 {
     ENTER(*state, "record 3 0 0 k v0", "record 3 1 1 k v1", "record 3 1 2 k v2");
     assert_int_equal(verdict(*state).out_of_order, 1);
 }
 
-static void test_wrong_key_value_or_header_counts_as_altered_record(void **state)
+TEST(test_wrong_key_value_or_header_counts_as_altered_record)
 {
     ENTER(*state, "record 3 0 0 x v0", "record 3 1 1 k v9", "record 3 2 -1 k v2");
     assert_int_equal(verdict(*state).altered, 3);
 }
 
-static void test_redelivery_with_wrong_value_counts_as_altered_record(void **state)
+TEST(test_redelivery_with_wrong_value_counts_as_altered_record)
 {
     ENTER(*state, "record 3 0 0 k v0", "record 3 0 0 k v9");
     assert_int_equal(verdict(*state).altered, 1);
 }
 
-static void test_redelivery_of_committed_record_counts_as_offset_regression(void **state)
+TEST(test_redelivery_of_committed_record_counts_as_offset_regression)
 {
     struct kafka_verifier *verifier = *state;
     ENTER(verifier, "record 3 0 0 k v0", "commit 3 1", "record 3 0 0 k v0");
     assert_int_equal(verifier->commits.regressions, 1);
 }
 
-static void test_queried_offset_below_confirmed_commit_counts_as_regression(void **state)
+TEST(test_queried_offset_below_confirmed_commit_counts_as_regression)
 {
     struct kafka_verifier *verifier = *state;
     ENTER(verifier, "commit 3 2");
@@ -130,7 +130,7 @@ static void test_queried_offset_below_confirmed_commit_counts_as_regression(void
     assert_int_equal(verifier->commits.regressions, 1);
 }
 
-static void test_decrease_between_offset_queries_counts_as_regression(void **state)
+TEST(test_decrease_between_offset_queries_counts_as_regression)
 {
     struct kafka_verifier *verifier = *state;
     query(&verifier->commits, 2);
@@ -138,7 +138,7 @@ static void test_decrease_between_offset_queries_counts_as_regression(void **sta
     assert_int_equal(verifier->commits.regressions, 1);
 }
 
-static void test_offset_query_may_return_older_offset_during_commit(void **state)
+TEST(test_offset_query_may_return_older_offset_during_commit)
 {
     struct kafka_verifier *verifier = *state;
     ENTER(verifier, "commit 3 1");
@@ -148,32 +148,10 @@ static void test_offset_query_may_return_older_offset_during_commit(void **state
     assert_int_equal(verifier->commits.regressions, 0);
 }
 
-static void test_error_or_malformed_event_counts_as_error(void **state)
+TEST(test_error_or_malformed_event_counts_as_error)
 {
     struct kafka_verifier *verifier = *state;
     ENTER(verifier, "error fenced", "ack 3 2", "ack 3 2 10", "commit 64 1", "record -1 0 0 k v0", "");
     assert_int_equal(verifier->errors, 6);
     assert_string_equal(verifier->first_error, "error fenced");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_redelivery_of_uncommitted_record_is_allowed),
-        TEST(test_record_that_is_never_received_counts_as_lost),
-        TEST(test_record_acknowledged_without_offset_must_be_received),
-        TEST(test_same_record_at_two_offsets_counts_as_duplicate),
-        TEST(test_swapped_records_count_as_out_of_order),
-        TEST(test_different_record_at_same_offset_counts_as_out_of_order),
-        TEST(test_wrong_key_value_or_header_counts_as_altered_record),
-        TEST(test_redelivery_with_wrong_value_counts_as_altered_record),
-        TEST(test_redelivery_of_committed_record_counts_as_offset_regression),
-        TEST(test_queried_offset_below_confirmed_commit_counts_as_regression),
-        TEST(test_decrease_between_offset_queries_counts_as_regression),
-        TEST(test_offset_query_may_return_older_offset_during_commit),
-        TEST(test_error_or_malformed_event_counts_as_error),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,7 @@
 /* Tests the torture test's measurement of client pauses. */
 #include "tests/torture/pause.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 
@@ -20,9 +17,8 @@ static void sample_stall(struct pause_meter *meter, uint64_t from_s, uint64_t to
     }
 }
 
-static void test_check_fails_if_one_partition_pauses_too_long(void **state)
+TEST(test_check_fails_if_one_partition_pauses_too_long)
 {
-    (void)state;
     struct pause_meter meter = {.partitions = 2};
     sample_stall(&meter, 5, 5 + LIMIT_S, 1, 0);
     assert_true(pause_within_limit(&meter));
@@ -35,17 +31,15 @@ static void test_check_fails_if_one_partition_pauses_too_long(void **state)
     assert_int_equal(meter.longest_partition, 1);
 }
 
-static void test_pause_counts_from_start_of_service_if_partition_never_advances(void **state)
+TEST(test_pause_counts_from_start_of_service_if_partition_never_advances)
 {
-    (void)state;
     struct pause_meter meter = {.partitions = 2};
     sample_stall(&meter, 100, 107, 0, 100 * SECOND_NS);
     assert_int_equal(meter.longest_ns, 7 * SECOND_NS);
 }
 
-static void test_pauses_before_and_after_outage_are_measured_separately(void **state)
+TEST(test_pauses_before_and_after_outage_are_measured_separately)
 {
-    (void)state;
     struct pause_meter meter = {.partitions = 2};
     sample_stall(&meter, 1, 4, 1, 0);
     sample_stall(&meter, 5, 100, 1, PAUSE_OUTAGE);
@@ -55,22 +49,10 @@ static void test_pauses_before_and_after_outage_are_measured_separately(void **s
     assert_int_equal(meter.longest_ns, 5 * SECOND_NS);
 }
 
-static void test_no_pause_is_counted_if_partition_advanced_between_samples(void **state)
+TEST(test_no_pause_is_counted_if_partition_advanced_between_samples)
 {
-    (void)state;
     struct pause_meter meter = {.partitions = 2};
     sample_stall(&meter, 1, 1, 1, 0);
     sample_stall(&meter, 100, 100, 2, 0);
     assert_int_equal(meter.longest_ns, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_check_fails_if_one_partition_pauses_too_long),
-        cmocka_unit_test(test_pause_counts_from_start_of_service_if_partition_never_advances),
-        cmocka_unit_test(test_pauses_before_and_after_outage_are_measured_separately),
-        cmocka_unit_test(test_no_pause_is_counted_if_partition_advanced_between_samples),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

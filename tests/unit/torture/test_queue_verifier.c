@@ -1,11 +1,9 @@
 /* Tests that the torture test's queue verifier detects each kind of violation. */
 #include "tests/torture/queues/queue_verifier.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CAPACITY = 10, ACKED = 0, DEAD = 1, FRESH = 2, UNSENT = 3 };
 
@@ -38,6 +36,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static struct queue_verdict expect_violation(const struct queue_verifier *verifier, uint64_t number)
 {
     struct queue_verdict verdict = queue_verifier_check(verifier, 0);
@@ -46,7 +46,7 @@ static struct queue_verdict expect_violation(const struct queue_verifier *verifi
     return verdict;
 }
 
-static void test_verifier_with_redelivery_and_missing_unconfirmed_message_is_clean(void **state)
+TEST(test_verifier_with_redelivery_and_missing_unconfirmed_message_is_clean)
 {
     RECORD(*state, ACKED, QUEUE_REDELIVERY, QUEUE_ACKNOWLEDGED);
     struct queue_verdict verdict = queue_verifier_check(*state, 0);
@@ -55,49 +55,49 @@ static void test_verifier_with_redelivery_and_missing_unconfirmed_message_is_cle
     assert_int_equal(verdict.totals[QUEUE_CONFIRMED], 2);
 }
 
-static void test_verifier_with_undelivered_message_reports_loss(void **state)
+TEST(test_verifier_with_undelivered_message_reports_loss)
 {
     RECORD(*state, FRESH, QUEUE_CONFIRMED);
     assert_int_equal(expect_violation(*state, FRESH).lost, 1);
 }
 
-static void test_verifier_with_requeued_message_that_never_returns_reports_loss(void **state)
+TEST(test_verifier_with_requeued_message_that_never_returns_reports_loss)
 {
     RECORD(*state, FRESH, QUEUE_CONFIRMED, QUEUE_FIRST_DELIVERY);
     assert_int_equal(expect_violation(*state, FRESH).lost, 1);
 }
 
-static void test_verifier_with_missing_dead_letter_reports_loss(void **state)
+TEST(test_verifier_with_missing_dead_letter_reports_loss)
 {
     RECORD(*state, FRESH, QUEUE_CONFIRMED, QUEUE_FIRST_DELIVERY, QUEUE_REJECTED);
     assert_int_equal(expect_violation(*state, FRESH).lost, 1);
 }
 
-static void test_verifier_with_second_unflagged_delivery_reports_it(void **state)
+TEST(test_verifier_with_second_unflagged_delivery_reports_it)
 {
     RECORD(*state, ACKED, QUEUE_FIRST_DELIVERY);
     assert_int_equal(expect_violation(*state, ACKED).first_twice, 1);
 }
 
-static void test_verifier_with_second_dead_letter_reports_it(void **state)
+TEST(test_verifier_with_second_dead_letter_reports_it)
 {
     RECORD(*state, DEAD, QUEUE_DEAD_LETTER);
     assert_int_equal(expect_violation(*state, DEAD).dead_twice, 1);
 }
 
-static void test_verifier_with_dead_letter_of_acknowledged_message_reports_it(void **state)
+TEST(test_verifier_with_dead_letter_of_acknowledged_message_reports_it)
 {
     RECORD(*state, ACKED, QUEUE_DEAD_LETTER);
     assert_int_equal(expect_violation(*state, ACKED).wrongly_dead, 1);
 }
 
-static void test_verifier_with_undrained_queue_reports_it(void **state)
+TEST(test_verifier_with_undrained_queue_reports_it)
 {
     struct queue_verdict verdict = queue_verifier_check(*state, 1);
     assert_false(queue_verdict_is_clean(&verdict));
 }
 
-static void test_verifier_with_body_that_was_not_sent_reports_alteration(void **state)
+TEST(test_verifier_with_body_that_was_not_sent_reports_alteration)
 {
     char body[QUEUE_BODY_SIZE];
     uint64_t number;
@@ -113,22 +113,4 @@ static void test_verifier_with_body_that_was_not_sent_reports_alteration(void **
     queue_body(CAPACITY, body);
     assert_false(queue_verifier_identify(*state, body, sizeof(body), &number));
     assert_int_equal(expect_violation(*state, UINT64_MAX).altered, 4);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_verifier_with_redelivery_and_missing_unconfirmed_message_is_clean),
-        TEST(test_verifier_with_undelivered_message_reports_loss),
-        TEST(test_verifier_with_requeued_message_that_never_returns_reports_loss),
-        TEST(test_verifier_with_missing_dead_letter_reports_loss),
-        TEST(test_verifier_with_second_unflagged_delivery_reports_it),
-        TEST(test_verifier_with_second_dead_letter_reports_it),
-        TEST(test_verifier_with_dead_letter_of_acknowledged_message_reports_it),
-        TEST(test_verifier_with_undrained_queue_reports_it),
-        TEST(test_verifier_with_body_that_was_not_sent_reports_alteration),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

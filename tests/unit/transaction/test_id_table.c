@@ -1,10 +1,8 @@
 /* Tests the records and snapshots of __transaction_state. */
 #include "node/transaction/id_table.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static uint64_t partitions[] = {3, 70000};
 
@@ -40,9 +38,8 @@ static int apply(struct id_table *table, const char *id, const struct transactio
     return status;
 }
 
-static void test_snapshot_keeps_every_field_and_the_decision(void **state)
+TEST(test_snapshot_keeps_every_field_and_the_decision)
 {
-    (void)state;
     struct id_table table = {0}, restored = {0};
     struct transaction t = decided();
     struct bytes snapshot;
@@ -74,9 +71,8 @@ static void test_snapshot_keeps_every_field_and_the_decision(void **state)
     bytes_close(&snapshot);
 }
 
-static void test_invalid_record_changes_nothing(void **state)
+TEST(test_invalid_record_changes_nothing)
 {
-    (void)state;
     struct id_table table = {0};
     struct transaction invalid[] = {decided(), decided(), decided(), decided()};
     invalid[0].timeout_ms = 0;
@@ -99,9 +95,8 @@ static void test_invalid_record_changes_nothing(void **state)
     assert_null(table.entries);
 }
 
-static void test_added_partitions_keep_the_start_of_the_timeout(void **state)
+TEST(test_added_partitions_keep_the_start_of_the_timeout)
 {
-    (void)state;
     struct id_table table = {0};
     struct transaction t = decided();
     t.state = TRANSACTION_ONGOING;
@@ -109,14 +104,4 @@ static void test_added_partitions_keep_the_start_of_the_timeout(void **state)
     assert_int_equal(apply(&table, "a", &t, 20), 0);
     assert_int_equal(id_table_find(&table, "a")->since_ns, 10);
     id_table_clear(&table);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_snapshot_keeps_every_field_and_the_decision),
-        cmocka_unit_test(test_invalid_record_changes_nothing),
-        cmocka_unit_test(test_added_partitions_keep_the_start_of_the_timeout),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 #include "node/base/prng.h"
 #include "node/transaction/machine.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { FIRST_ID = 7, NEXT_ID = 8, LAST = PRODUCER_EPOCH_LAST, WAITS = 1, NEEDS_ID = 2, SCRIPT_MAX = 12 };
 
@@ -177,9 +175,8 @@ static const struct script {
       {OWN(EXPIRE), EXPECT(0, "PrepareAbort", 1), .marked_epoch = 1}}},
 };
 
-static void test_scripts_reach_the_expected_states(void **state)
+TEST(test_scripts_reach_the_expected_states)
 {
-    (void)state;
     for (const struct script *s = scripts; s < scripts + sizeof(scripts) / sizeof(scripts[0]); s++) {
         struct transaction t = initialized(s->first_epoch);
         for (const struct line *l = s->lines; l->state != NULL; l++) {
@@ -198,9 +195,8 @@ static void test_scripts_reach_the_expected_states(void **state)
     }
 }
 
-static void test_commit_ahead_of_its_batches_is_retriable_for_one_second(void **state)
+TEST(test_commit_ahead_of_its_batches_is_retriable_for_one_second)
 {
-    (void)state;
     struct transaction t = initialized(0);
     struct transaction_context context = ample_context();
     struct transaction_event init = INIT(0), commit = COMMIT_V2(1), add = ADD(1);
@@ -214,9 +210,8 @@ static void test_commit_ahead_of_its_batches_is_retriable_for_one_second(void **
     transaction_close(&t);
 }
 
-static void test_init_of_unknown_id_needs_capacity_and_a_producer_id(void **state)
+TEST(test_init_of_unknown_id_needs_capacity_and_a_producer_id)
 {
-    (void)state;
     struct transaction t;
     struct transaction_context context = {.unused_producer_id = -1};
     struct transaction_event init = INIT(5), add = ADD(5);
@@ -234,9 +229,8 @@ static void test_init_of_unknown_id_needs_capacity_and_a_producer_id(void **stat
     assert_int_equal(context.unused_producer_id, -1);
 }
 
-static void test_add_merges_partitions_within_the_limits(void **state)
+TEST(test_add_merges_partitions_within_the_limits)
 {
-    (void)state;
     static const uint64_t first[] = {9, 3, 9, 5}, second[] = {1, 5, 10}, all[] = {1, 3, 5, 9, 10};
     struct transaction t = initialized(0);
     struct transaction_context context = ample_context();
@@ -353,9 +347,8 @@ static void step_randomly(struct world *w)
         w->held[w->sender[at]] = r.producer;
 }
 
-static void test_random_events_admit_only_the_newest_producer(void **state)
+TEST(test_random_events_admit_only_the_newest_producer)
 {
-    (void)state;
     unsigned commits = 0, new_ids = 0;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct world w = {.t = initialized(seed % 2 == 0 ? 0 : LAST - 10), .next_producer_id = NEXT_ID};
@@ -371,9 +364,8 @@ static void test_random_events_admit_only_the_newest_producer(void **state)
     assert_true(commits > SEEDS && new_ids > SEEDS / 4);
 }
 
-static void test_add_short_of_memory_rejects_only_large_transaction(void **state)
+TEST(test_add_short_of_memory_rejects_only_large_transaction)
 {
-    (void)state;
     uint64_t partitions[17];
     for (uint64_t i = 0; i < 17; i++)
         partitions[i] = i + 1;
@@ -387,17 +379,4 @@ static void test_add_short_of_memory_rejects_only_large_transaction(void **state
     context.is_short_of_memory = false;
     assert_int_equal(status_of(transaction_step(&t, &add, &context)), 0);
     transaction_close(&t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_scripts_reach_the_expected_states),
-        cmocka_unit_test(test_commit_ahead_of_its_batches_is_retriable_for_one_second),
-        cmocka_unit_test(test_init_of_unknown_id_needs_capacity_and_a_producer_id),
-        cmocka_unit_test(test_add_merges_partitions_within_the_limits),
-        cmocka_unit_test(test_random_events_admit_only_the_newest_producer),
-        cmocka_unit_test(test_add_short_of_memory_rejects_only_large_transaction),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,13 +17,11 @@
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/router_clients.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -70,7 +68,5 @@ extern struct test_producer producer;
 void begin_transaction(void);
 void open_producer(void);
 void connect_kafka(struct kafka_client *c, const char *group);
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
 
 #endif

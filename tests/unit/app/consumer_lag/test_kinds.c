@@ -32,10 +32,11 @@ static void assert_reported(const struct test_group *g, unsigned lag)
     assert_true(result_has("getGroup", arguments, text));
 }
 
-static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace(void **state)
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
+TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace)
 {
     enum { STEPS = 10, RECORDS_PER_STEP = 200, RECORDS = STEPS * RECORDS_PER_STEP + 1 };
-    (void)state;
     create_orders(1, NODES);
     local_nodes_connect(&cluster, 0, &admin);
     for (const struct test_group *g = groups; g < groups + GROUPS; g++) {
@@ -71,9 +72,8 @@ static void test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace
     client_close(&admin);
 }
 
-static void test_rebalance_of_every_kind_of_consumer_group_is_an_event(void **state)
+TEST(test_rebalance_of_every_kind_of_consumer_group_is_an_event)
 {
-    (void)state;
     create_orders(1, NODES);
     local_nodes_connect(&cluster, 0, &admin);
     for (unsigned i = 0; i < GROUPS; i++)
@@ -89,9 +89,8 @@ static void test_rebalance_of_every_kind_of_consumer_group_is_an_event(void **st
     client_close(&admin);
 }
 
-static void test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group(void **state)
+TEST(test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group)
 {
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 10);
     local_nodes_connect(&cluster, 0, &admin);
@@ -137,13 +136,12 @@ static uint32_t start_reading(struct kafka_client *c, const char *group, int loo
     return index;
 }
 
-static void test_lag_without_a_commit_counts_from_the_first_fetch(void **state)
+TEST(test_lag_without_a_commit_counts_from_the_first_fetch)
 {
     static const struct {
         int lookup, offset;
         unsigned lag;
     } cases[] = {{EARLIEST, 0, 100}, {NO_LOOKUP, 100, 100}, {LATEST, 40, 100}, {LATEST, 100, 0}};
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 100);
     local_nodes_connect(&cluster, 0, &admin);
@@ -160,11 +158,10 @@ static void test_lag_without_a_commit_counts_from_the_first_fetch(void **state)
     client_close(&admin);
 }
 
-static void test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader(void **state)
+TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader)
 {
     struct kafka_client c, namesake;
     char group[16];
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 100);
     local_nodes_connect(&cluster, 0, &admin);
@@ -188,10 +185,9 @@ static void test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader(
 
 /* ---- partitions without an owner ---- */
 
-static void test_partition_that_is_being_revoked_keeps_its_lag(void **state)
+TEST(test_partition_that_is_being_revoked_keeps_its_lag)
 {
     struct client second;
-    (void)state;
     create_orders(2, NODES);
     produce_records(0, 10);
     produce_records(1, 20);
@@ -209,14 +205,13 @@ static void test_partition_that_is_being_revoked_keeps_its_lag(void **state)
     client_close(&admin);
 }
 
-static void test_classic_group_without_an_assignment_has_the_lag_of_its_subscription(void **state)
+TEST(test_classic_group_without_an_assignment_has_the_lag_of_its_subscription)
 {
     /* The version, one topic, and no user data. */
     static const char subscription[] = "\0\0\0\0\0\1\0\6orders\0\0\0\0";
     const struct text_variable variables[] = {{"$TOPICS", subscription, sizeof(subscription) - 1}, {0}};
     struct kafka_client c;
     struct kafka_join_group_response joined;
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 10);
     local_nodes_connect(&cluster, 0, &admin);
@@ -258,9 +253,8 @@ static int64_t described_share_lag(const char *group)
     return lag;
 }
 
-static void test_lag_of_every_kind_of_group_includes_an_open_transaction(void **state)
+TEST(test_lag_of_every_kind_of_group_includes_an_open_transaction)
 {
-    (void)state;
     create_orders(1, NODES);
     local_nodes_connect(&cluster, 0, &admin);
     assert_int_equal(
@@ -323,10 +317,9 @@ static struct message_source *open_reader(struct visitor *v, uint64_t stream_id,
     return stream_reader_open(&v->session, &options);
 }
 
-static void test_group_with_the_name_of_readers_has_its_own_series(void **state)
+TEST(test_group_with_the_name_of_readers_has_its_own_series)
 {
     struct visitor v;
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 10);
     visitor_init(&v, &cluster, 0, NULL);
@@ -343,7 +336,8 @@ static void coordinate_on_one_node(struct node_config *config)
     config->offsets_partitions = 1;
 }
 
-static void test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace(void **state)
+TEST_WITH(test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace, NULL,
+          local_nodes_tear_down)
 {
     enum { STEPS = 10, RECORDS_PER_STEP = 200, RECORDS = STEPS * RECORDS_PER_STEP + 1 };
     struct visitor visitors[NODES];
@@ -381,23 +375,4 @@ static void test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
     assert_false(result_has("listAlerts", "{}", "group_backlog"));
     client_close(&admin);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_every_kind_of_group_has_a_metric_an_alert_a_history_and_a_trace),
-        TEST(test_rebalance_of_every_kind_of_consumer_group_is_an_event),
-        TEST(test_topic_without_a_subscriber_has_a_lag_only_in_an_empty_group),
-        cmocka_unit_test_teardown(
-            test_slowest_reader_of_each_node_has_a_metric_an_alert_a_history_and_a_trace,
-            local_nodes_tear_down),
-        TEST(test_group_with_the_name_of_readers_has_its_own_series),
-        TEST(test_lag_without_a_commit_counts_from_the_first_fetch),
-        TEST(test_initial_offset_outlasts_the_leader_and_hides_no_earlier_reader),
-        TEST(test_partition_that_is_being_revoked_keeps_its_lag),
-        TEST(test_classic_group_without_an_assignment_has_the_lag_of_its_subscription),
-        TEST(test_lag_of_every_kind_of_group_includes_an_open_transaction),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,11 @@
 /* Tests the consumer lag metrics that group coordinators export for local and remote partitions. */
 #include "tests/unit/app/consumer_lag/fixture.h"
 
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
 /* Each node stores one partition, so the coordinator has no local replica of the other two. */
-static void test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes(void **state)
+TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes)
 {
-    (void)state;
     create_orders(NODES, 1);
     for (uint32_t i = 0; i < NODES; i++)
         produce_records(i, 10 + i);
@@ -19,9 +20,8 @@ static void test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes(vo
     assert_lag("billing", 2, 1);
 }
 
-static void test_new_coordinator_exports_lag_after_failover(void **state)
+TEST(test_new_coordinator_exports_lag_after_failover)
 {
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 10);
     uint32_t coordinator = commit("billing", 1, 3);
@@ -33,9 +33,8 @@ static void test_new_coordinator_exports_lag_after_failover(void **state)
     assert_lag("billing", 0, 7);
 }
 
-static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state)
+TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded)
 {
-    (void)state;
     create_orders(1, NODES);
     commit("a\"b%\xff", 1, 0);
     assert_lag("a%22b%25%FF", 0, 0);
@@ -52,10 +51,9 @@ static unsigned nodes_with_incomplete_monitoring(void)
     return count;
 }
 
-static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(void **state)
+TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic)
 {
     struct client c;
-    (void)state;
     enum { SERIES = 1000 };
     for (unsigned i = 0; i < NODES; i++)
         limit_override(cluster.nodes[i]->service.env, LIMIT_LAG_SERIES, SERIES);
@@ -100,9 +98,8 @@ static unsigned backlog_alerts(unsigned index)
     return count;
 }
 
-static void test_growing_lag_stays_one_alert_across_a_failover(void **state)
+TEST(test_growing_lag_stays_one_alert_across_a_failover)
 {
-    (void)state;
     create_orders(1, NODES);
     uint32_t coordinator = commit("billing", 1, 0), other = coordinator % NODES;
     int seconds = 0;
@@ -115,16 +112,4 @@ static void test_growing_lag_stays_one_alert_across_a_failover(void **state)
     commit("billing", 1, 50 * seconds);
     sim_run_for(cluster.sim, 30 * NS_PER_S);
     assert_int_equal(backlog_alerts(other), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes),
-        TEST(test_new_coordinator_exports_lag_after_failover),
-        TEST(test_growing_lag_stays_one_alert_across_a_failover),
-        TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
-        TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

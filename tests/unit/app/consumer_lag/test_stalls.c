@@ -27,12 +27,13 @@ static void commit_as_member(struct client *c, const char *group, int64_t offset
     assert_int_equal(client_call_status(c, FRAME_COMMIT_OFFSETS, &request.base), 0);
 }
 
-static void test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_stalled(void **state)
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
+TEST(test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_stalled)
 {
     enum { SLOW, REPEATING, CURRENT, MEMBERS, RECORDS = 10 };
     static const char *const names[] = {"slow", "repeating", "current"};
     struct client members[MEMBERS];
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, RECORDS);
     local_nodes_connect(&cluster, 0, &admin);
@@ -64,9 +65,8 @@ static void test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_
     client_close(&admin);
 }
 
-static void test_one_partition_stalls_a_group_that_commits_in_another(void **state)
+TEST(test_one_partition_stalls_a_group_that_commits_in_another)
 {
-    (void)state;
     create_orders(2, NODES);
     produce_records(0, 100);
     produce_records(1, 10);
@@ -104,10 +104,9 @@ static void settle_one(const char *group)
     json_decref(taken);
 }
 
-static void test_share_group_is_stalled_if_its_subscribers_settle_nothing(void **state)
+TEST(test_share_group_is_stalled_if_its_subscribers_settle_nothing)
 {
     static const char *const names[] = {"stuck", "working", "elsewhere"};
-    (void)state;
     create_orders(1, NODES);
     local_nodes_connect(&cluster, 0, &admin);
     for (int i = 0; i < 3; i++)
@@ -131,10 +130,9 @@ static void test_share_group_is_stalled_if_its_subscribers_settle_nothing(void *
     client_close(&admin);
 }
 
-static void test_markers_stall_no_group_and_an_open_transaction_is_named(void **state)
+TEST(test_markers_stall_no_group_and_an_open_transaction_is_named)
 {
     char near[16], far[16], cause[64];
-    (void)state;
     create_orders(1, NODES);
     local_nodes_connect(&cluster, 0, &admin);
     open_producer();
@@ -155,9 +153,8 @@ static void test_markers_stall_no_group_and_an_open_transaction_is_named(void **
     client_close(&admin);
 }
 
-static void test_stall_stays_one_alert_across_a_failover(void **state)
+TEST(test_stall_stays_one_alert_across_a_failover)
 {
-    (void)state;
     create_orders(1, NODES);
     produce_records(0, 10);
     local_nodes_connect(&cluster, 0, &admin);
@@ -174,9 +171,8 @@ static void test_stall_stays_one_alert_across_a_failover(void **state)
     client_close(&admin);
 }
 
-static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **state)
+TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes)
 {
-    (void)state;
     create_orders(NODES, 1);
     local_nodes_connect(&cluster, 0, &admin);
     create_share_queue("share");
@@ -198,17 +194,4 @@ static void test_share_group_lag_counts_unsettled_records_on_other_nodes(void **
     snprintf(unknown, sizeof(unknown), "\"share\",topic=\"orders\",partition=\"%u\"} NaN\n", partition);
     assert_int_equal(exported(unknown), 1);
     assert_lag("share", (partition + 1) % NODES, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_only_groups_with_members_and_a_backlog_that_commit_nothing_are_stalled),
-        TEST(test_one_partition_stalls_a_group_that_commits_in_another),
-        TEST(test_share_group_is_stalled_if_its_subscribers_settle_nothing),
-        TEST(test_markers_stall_no_group_and_an_open_transaction_is_named),
-        TEST(test_stall_stays_one_alert_across_a_failover),
-        TEST(test_share_group_lag_counts_unsettled_records_on_other_nodes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,13 +11,11 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MACHINES = 12, CORES = 8, PEER_PORT = 9292, PENDING = 1, PATIENCE_S = 60, STEP_MS = 10 };
 

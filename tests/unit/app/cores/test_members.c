@@ -15,7 +15,9 @@
 
 /* ---- the life cycle ---- */
 
-static void test_cores_are_raised_lowered_and_raised_again(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_cores_are_raised_lowered_and_raised_again)
 {
     struct world *w = *state;
     found(w, 3, 1);
@@ -28,7 +30,7 @@ static void test_cores_are_raised_lowered_and_raised_again(void **state)
 }
 
 /* Its metadata log has secrets that a later erasure would not reach. */
-static void test_directory_of_a_removed_core_is_deleted(void **state)
+TEST(test_directory_of_a_removed_core_is_deleted)
 {
     struct world *w = *state;
     found(w, 3, 3);
@@ -37,7 +39,7 @@ static void test_directory_of_a_removed_core_is_deleted(void **state)
     RUN_UNTIL(w, is_settled(w) && core_dirs_list(env_of(&w->at[2]), "/data") == 1 << 1);
 }
 
-static void test_changes_of_cores_survive_crashes_at_any_step(void **state)
+TEST(test_changes_of_cores_survive_crashes_at_any_step)
 {
     struct world *w = *state;
     found(w, 3, 2);
@@ -52,7 +54,7 @@ static void test_changes_of_cores_survive_crashes_at_any_step(void **state)
     RUN_UNTIL(w, is_settled(w));
 }
 
-static void test_single_host_with_free_ports_and_a_foreign_address_changes_cores(void **state)
+TEST(test_single_host_with_free_ports_and_a_foreign_address_changes_cores)
 {
     struct world *w = *state;
     w->at[1].config.peer_port = 0;
@@ -65,7 +67,7 @@ static void test_single_host_with_free_ports_and_a_foreign_address_changes_cores
     }
 }
 
-static void test_returning_core_finds_hosts_that_joined_meanwhile(void **state)
+TEST(test_returning_core_finds_hosts_that_joined_meanwhile)
 {
     struct world *w = *state;
     found(w, 1, 1);
@@ -80,7 +82,7 @@ static void test_returning_core_finds_hosts_that_joined_meanwhile(void **state)
     RUN_UNTIL(w, is_settled(w));
 }
 
-static void test_host_with_a_new_disk_returns_with_fewer_or_more_cores(void **state)
+TEST(test_host_with_a_new_disk_returns_with_fewer_or_more_cores)
 {
     struct world *w = *state;
     found(w, 3, 3);
@@ -96,7 +98,7 @@ static void test_host_with_a_new_disk_returns_with_fewer_or_more_cores(void **st
 }
 
 /* The learners of the metadata log must not keep its two voters from trusting each other. */
-static void test_one_of_two_hosts_recovers_from_a_lost_disk(void **state)
+TEST(test_one_of_two_hosts_recovers_from_a_lost_disk)
 {
     struct world *w = *state;
     found(w, 2, 2);
@@ -108,7 +110,7 @@ static void test_one_of_two_hosts_recovers_from_a_lost_disk(void **state)
     RUN_UNTIL(w, is_settled(w));
 }
 
-static void test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader(void **state)
+TEST(test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader)
 {
     struct world *w = *state;
     struct cluster_op op = {0};
@@ -124,7 +126,7 @@ static void test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader(
     RUN_UNTIL(w, op.data != NULL && is_settled(w) && count_led(c, 1) + count_led(c, 2) == 9);
 }
 
-static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(void **state)
+TEST(test_forced_recovery_keeps_metadata_that_only_further_cores_have)
 {
     struct world *w = *state;
     struct cluster_op op = {0};
@@ -151,7 +153,7 @@ static void test_forced_recovery_keeps_metadata_that_only_further_cores_have(voi
     RUN_UNTIL(w, count_led(c, 1) + count_led(c, 2) + count_led(c, 3) == 9 && peers_of(c)->voters.count == 3);
 }
 
-static void test_host_moves_to_another_address(void **state)
+TEST(test_host_moves_to_another_address)
 {
     struct world *w = *state;
     found(w, 3, 2);
@@ -165,7 +167,7 @@ static void test_host_moves_to_another_address(void **state)
 
 /* ---- operations on a host ---- */
 
-static void test_drain_and_stop_check_cover_all_cores(void **state)
+TEST(test_drain_and_stop_check_cover_all_cores)
 {
     struct world *w = *state;
     struct stop_check check;
@@ -180,7 +182,7 @@ static void test_drain_and_stop_check_cover_all_cores(void **state)
                      check.blocking == 1 + metadata_partition_count(cluster_metadata(cluster_of(w, 1, 1))));
 }
 
-static void test_decommission_counts_hosts_and_retires_all_cores(void **state)
+TEST(test_decommission_counts_hosts_and_retires_all_cores)
 {
     struct world *w = *state;
     found(w, 3, 2);
@@ -196,7 +198,7 @@ static void test_decommission_counts_hosts_and_retires_all_cores(void **state)
     assert_int_equal(metadata_topic(m, "orders")->partitions[0].replica_count, 2);
 }
 
-static void test_smaller_host_replaces_a_dead_one(void **state)
+TEST(test_smaller_host_replaces_a_dead_one)
 {
     struct world *w = *state;
     found(w, 3, 3);
@@ -211,7 +213,7 @@ static void test_smaller_host_replaces_a_dead_one(void **state)
 
 /* ---- failures ---- */
 
-static void test_frozen_loop_loses_its_leaderships_but_its_host_is_not_dead(void **state)
+TEST(test_frozen_loop_loses_its_leaderships_but_its_host_is_not_dead)
 {
     struct world *w = *state;
     found(w, 3, 2);
@@ -226,7 +228,7 @@ static void test_frozen_loop_loses_its_leaderships_but_its_host_is_not_dead(void
     EXPECT_OP(w, ERR_UNSAFE, cluster_remove_dead_node, 3);
 }
 
-static void test_siblings_confirm_neither_silence_nor_death(void **state)
+TEST(test_siblings_confirm_neither_silence_nor_death)
 {
     struct world *w = *state;
     found(w, 3, 5);
@@ -248,7 +250,7 @@ static void test_siblings_confirm_neither_silence_nor_death(void **state)
     assert_false(rpc_peer_is_silent(w->at[1].cores[1]->rpc, 3));
 }
 
-static void test_wrong_clock_is_not_confirmed_by_siblings(void **state)
+TEST(test_wrong_clock_is_not_confirmed_by_siblings)
 {
     struct world *w = *state;
     found(w, 3, 2);
@@ -261,7 +263,7 @@ static void test_wrong_clock_is_not_confirmed_by_siblings(void **state)
     assert_false(cluster_clock_skewed(cluster_of(w, 1, 1)));
 }
 
-static void test_slow_disk_is_found_although_most_nodes_share_it(void **state)
+TEST(test_slow_disk_is_found_although_most_nodes_share_it)
 {
     struct world *w = *state;
     found(w, 3, 1);
@@ -290,7 +292,7 @@ static bool accepts(struct world *w, struct machine *from, uint32_t id)
     return rpc_peer_is_up(rpc, 1);
 }
 
-static void test_local_process_cannot_pass_as_a_core(void **state)
+TEST(test_local_process_cannot_pass_as_a_core)
 {
     struct world *w = *state;
     found(w, 1, 2);
@@ -304,16 +306,15 @@ static void close_to_local_users(struct node_config *c)
     strcpy(c->listen_host, "127.0.0.1");
 }
 
-static void test_cores_link_without_credentials_under_access_control(void **state)
+TEST_WITH(test_cores_link_without_credentials_under_access_control, NULL, NULL)
 {
-    (void)state;
     static struct local_nodes cluster;
     local_nodes_open_with_users(&cluster, 1, 1, (const char *[]){NULL}, close_to_local_users);
     assert_true(rpc_peer_is_up(cluster.nodes[0]->rpc, node_id_of(1, 1)));
     local_nodes_close(&cluster);
 }
 
-static void test_certificate_is_valid_for_the_cores_of_its_host_only(void **state)
+TEST(test_certificate_is_valid_for_the_cores_of_its_host_only)
 {
     struct world *w = *state;
     struct certificate ca, own;
@@ -345,7 +346,7 @@ static uint64_t count_idle_syncs(struct world *w)
     return sim_disk_sync_count(w->at[3].sim) - before;
 }
 
-static void test_idle_host_probes_its_disk_once_for_all_cores(void **state)
+TEST(test_idle_host_probes_its_disk_once_for_all_cores)
 {
     struct world *w = *state;
     found(w, 3, 1);
@@ -356,7 +357,7 @@ static void test_idle_host_probes_its_disk_once_for_all_cores(void **state)
     assert_true(count_idle_syncs(w) < 2 * with_one);
 }
 
-static void test_idle_cores_without_a_common_partition_send_little(void **state)
+TEST(test_idle_cores_without_a_common_partition_send_little)
 {
     struct world *w = *state;
     unsigned hosts = getenv("HOSTS") != NULL ? (unsigned)atoi(getenv("HOSTS")) : 3;
@@ -384,7 +385,7 @@ static bool reports_limited_cores(const struct node *n)
     return list.count == 1 && strcmp(list.items[0].code, "cores_limited") == 0;
 }
 
-static void test_host_with_too_few_files_for_its_links_stops_or_warns(void **state)
+TEST(test_host_with_too_few_files_for_its_links_stops_or_warns)
 {
     struct world *w = *state;
     struct machine *m = &w->at[4];
@@ -408,7 +409,7 @@ static void test_host_with_too_few_files_for_its_links_stops_or_warns(void **sta
     assert_false(reports_limited_cores(m->cores[0]));
 }
 
-static void test_large_cluster_notices_a_frozen_leader_and_nothing_else(void **state)
+TEST(test_large_cluster_notices_a_frozen_leader_and_nothing_else)
 {
     struct world *w = *state;
     found(w, 3, 6);
@@ -427,38 +428,4 @@ static void test_large_cluster_notices_a_frozen_leader_and_nothing_else(void **s
     assert_int_equal(count_led(c, node_id_of(2, core)), 0);
     for (uint32_t other = 0; other < 6; other++)
         RUN_UNTIL(w, !cluster_node_alive(cluster_of(w, 1, other), node_id_of(2, core)));
-}
-
-int main(int argc, char **argv)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_cores_are_raised_lowered_and_raised_again),
-        TEST(test_changes_of_cores_survive_crashes_at_any_step),
-        TEST(test_single_host_with_free_ports_and_a_foreign_address_changes_cores),
-        TEST(test_returning_core_finds_hosts_that_joined_meanwhile),
-        TEST(test_host_with_a_new_disk_returns_with_fewer_or_more_cores),
-        TEST(test_one_of_two_hosts_recovers_from_a_lost_disk),
-        TEST(test_directory_of_a_removed_core_is_deleted),
-        TEST(test_pair_that_loses_a_disk_before_its_first_election_gets_a_leader),
-        TEST(test_forced_recovery_keeps_metadata_that_only_further_cores_have),
-        TEST(test_idle_cores_without_a_common_partition_send_little),
-        TEST(test_host_with_too_few_files_for_its_links_stops_or_warns),
-        TEST(test_large_cluster_notices_a_frozen_leader_and_nothing_else),
-        TEST(test_host_moves_to_another_address),
-        TEST(test_drain_and_stop_check_cover_all_cores),
-        TEST(test_decommission_counts_hosts_and_retires_all_cores),
-        TEST(test_smaller_host_replaces_a_dead_one),
-        TEST(test_frozen_loop_loses_its_leaderships_but_its_host_is_not_dead),
-        TEST(test_siblings_confirm_neither_silence_nor_death),
-        TEST(test_wrong_clock_is_not_confirmed_by_siblings),
-        TEST(test_slow_disk_is_found_although_most_nodes_share_it),
-        TEST(test_local_process_cannot_pass_as_a_core),
-        cmocka_unit_test(test_cores_link_without_credentials_under_access_control),
-        TEST(test_certificate_is_valid_for_the_cores_of_its_host_only),
-        TEST(test_idle_host_probes_its_disk_once_for_all_cores),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

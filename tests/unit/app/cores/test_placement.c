@@ -11,12 +11,10 @@
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RECORDS = 20, PATIENCE_MS = 120000, BACKUP_INTERVAL_MS = 500 };
 
@@ -37,13 +35,14 @@ static void open_cluster(struct local_nodes *c, unsigned hosts, unsigned cores)
     local_nodes_open_simulated(c, unit_seed() + (c == &second), hosts, adjust);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     local_nodes_close(&nodes);
     max_replicas = 0;
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static void await(struct local_nodes *c, bool (*condition)(void *c))
 {
@@ -203,9 +202,8 @@ static void open_pair(void)
     assert_target("1,2");
 }
 
-static void test_request_names_each_host_once_and_keeps_its_core(void **state)
+TEST(test_request_names_each_host_once_and_keeps_its_core)
 {
-    (void)state;
     open_pair();
     assert_int_equal(call(&nodes, "createTopic", "{'name': 'u', 'replicas': 3}"), ERR_INVALID_REPLICATION);
     assert_int_equal(move_to_nodes((const uint32_t[]){1, 100001, 2}, 3), ERR_INVALID_ARGUMENT);
@@ -215,9 +213,8 @@ static void test_request_names_each_host_once_and_keeps_its_core(void **state)
     assert_target("2,100001");
 }
 
-static void test_every_list_of_cores_ends_on_different_hosts(void **state)
+TEST(test_every_list_of_cores_ends_on_different_hosts)
 {
-    (void)state;
     static const uint32_t brokers[] = {1, 100001, 2, 100002, 3, 100003};
     open_cluster(&nodes, 3, 2);
     assert_int_equal(call(&nodes, "pauseBalancer", "{}"), 0);
@@ -240,9 +237,8 @@ static void test_every_list_of_cores_ends_on_different_hosts(void **state)
     expect_records(&nodes);
 }
 
-static void test_limit_on_replicas_is_reported_for_the_host(void **state)
+TEST(test_limit_on_replicas_is_reported_for_the_host)
 {
-    (void)state;
     struct client client;
     max_replicas = 40;
     open_cluster(&nodes, 1, 4);
@@ -289,18 +285,16 @@ static bool commits_alone(enum sabotage sabotage)
     return is_acknowledged;
 }
 
-static void test_two_cores_of_a_host_do_not_commit_alone(void **state)
+TEST_WITH(test_two_cores_of_a_host_do_not_commit_alone, NULL, NULL)
 {
-    (void)state;
     assert_false(commits_alone(SABOTAGE_NONE));
     assert_true(commits_alone(SABOTAGE_HOST_VOTES_TWICE));
 }
 
-static void test_producer_continues_through_moves_between_cores(void **state)
+TEST(test_producer_continues_through_moves_between_cores)
 {
     static const uint32_t targets[][2] = {{1, 100002}, {100001, 100002}, {100001, 2}};
     int64_t next = RECORDS, offset;
-    (void)state;
     open_pair();
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
         struct client client;
@@ -329,10 +323,9 @@ static bool is_settled_without_delay(void *host)
     return is_settled(&nodes);
 }
 
-static void test_old_core_is_removed_without_a_transfer_or_a_report(void **state)
+TEST(test_old_core_is_removed_without_a_transfer_or_a_report)
 {
     static const uint32_t targets[][3] = {{100001, 2, 3}, {100001, 100002, 3}};
-    (void)state;
     open_cluster(&nodes, 3, 2);
     assert_int_equal(call(&nodes, "pauseBalancer", "{}"), 0);
     fill(&nodes, "{'name': 't', 'assignment': [{'replicas': [1, 2, 3]}]}");
@@ -344,10 +337,9 @@ static void test_old_core_is_removed_without_a_transfer_or_a_report(void **state
     expect_records(&nodes);
 }
 
-static void test_move_between_cores_continues_after_a_crash_of_their_host(void **state)
+TEST_WITH(test_move_between_cores_continues_after_a_crash_of_their_host, NULL, NULL)
 {
     static const char *const hosts[] = {"1", "1, 2", "1, 2, 3"};
-    (void)state;
     for (unsigned count = 1; count <= 3; count++) {
         char arguments[128];
         snprintf(arguments, sizeof arguments, "{'name': 't', 'assignment': [{'replicas': [%s]}]}",
@@ -385,9 +377,8 @@ static bool is_even_within_move_limit(void *c)
     return is_even(c);
 }
 
-static void test_only_copies_follow_the_setting_on_a_single_host(void **state)
+TEST(test_only_copies_follow_the_setting_on_a_single_host)
 {
-    (void)state;
     open_cluster(&nodes, 1, 2);
     fill(&nodes, "{'name': 't', 'partitions': 8}");
     assert_true(is_even(&nodes));
@@ -425,11 +416,10 @@ static bool has_leaders(void *data)
     return cluster_controller(nodes.nodes[0]->cluster) == 1;
 }
 
-static void test_recovery_takes_hosts_and_covers_all_cores(void **state)
+TEST(test_recovery_takes_hosts_and_covers_all_cores)
 {
     static const uint32_t lost[] = {2, 3};
     struct recovery_report report = {0};
-    (void)state;
     open_cluster(&nodes, 3, 2);
     fill(&nodes, "{'name': 't', 'partitions': 4}");
     sim_run_for(nodes.sim, 1000 * NS_PER_MS);
@@ -455,11 +445,10 @@ static void test_recovery_takes_hosts_and_covers_all_cores(void **state)
 }
 
 /* The two cores are a majority of the voters, but cannot commit. */
-static void test_recovery_ends_a_move_between_cores_that_lost_the_other_host(void **state)
+TEST(test_recovery_ends_a_move_between_cores_that_lost_the_other_host)
 {
     struct recovery_report report = {0};
     struct client client;
-    (void)state;
     open_pair();
     assert_int_equal(move_to_cores(100001, 2), 0);
     await(&nodes, has_voting_siblings);
@@ -483,11 +472,10 @@ static bool has_controller_elsewhere(void *c)
     return cluster_controller(((struct local_nodes *)c)->nodes[1]->cluster) > 1;
 }
 
-static void test_recovery_keeps_metadata_that_only_a_further_core_has(void **state)
+TEST(test_recovery_keeps_metadata_that_only_a_further_core_has)
 {
     struct recovery_report report = {0};
     struct client client;
-    (void)state;
     open_cluster(&nodes, 3, 2);
     fill(&nodes, "{'name': 't', 'partitions': 4}");
     sim_loop_freeze(nodes.nodes[0]->env);
@@ -555,31 +543,9 @@ static void check_restore(unsigned hosts, unsigned cores, bool is_standby)
     sim_bucket_destroy(bucket);
 }
 
-static void test_restore_and_standby_work_with_other_numbers_of_cores(void **state)
+TEST_WITH(test_restore_and_standby_work_with_other_numbers_of_cores, NULL, NULL)
 {
-    (void)state;
     check_restore(2, 3, false);
     check_restore(3, 1, false);
     check_restore(1, 3, true);
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_request_names_each_host_once_and_keeps_its_core),
-        TEST(test_every_list_of_cores_ends_on_different_hosts),
-        TEST(test_limit_on_replicas_is_reported_for_the_host),
-        cmocka_unit_test(test_two_cores_of_a_host_do_not_commit_alone),
-        TEST(test_producer_continues_through_moves_between_cores),
-        TEST(test_old_core_is_removed_without_a_transfer_or_a_report),
-        cmocka_unit_test(test_move_between_cores_continues_after_a_crash_of_their_host),
-        TEST(test_only_copies_follow_the_setting_on_a_single_host),
-        TEST(test_recovery_takes_hosts_and_covers_all_cores),
-        TEST(test_recovery_ends_a_move_between_cores_that_lost_the_other_host),
-        TEST(test_recovery_keeps_metadata_that_only_a_further_core_has),
-        cmocka_unit_test(test_restore_and_standby_work_with_other_numbers_of_cores),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

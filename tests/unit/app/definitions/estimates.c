@@ -59,7 +59,9 @@ static const struct shape rabbitmq_queues = {
     "','durable':true,'auto_delete':false,'arguments':{'x-queue-type':'quorum','x-message-ttl':60000}},",
     "{'name':'z'}]}", 4000};
 
-static void test_plan_takes_less_memory_than_it_is_charged(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_plan_takes_less_memory_than_it_is_charged)
 {
     const struct shape shapes[] = {
         rabbitmq_queues,
@@ -77,26 +79,23 @@ static void test_plan_takes_less_memory_than_it_is_charged(void **state)
         {"queues:\n  a: &a {ttl: 1s, lease: 9s, max-length: 5, label.a: b}\n", "  q@: *a\n", "", 3000},
         {"acls: [{user: u, topic: t, allow: [", "read,", "]}]", 15000},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(shapes) / sizeof(shapes[0]); i++)
         assert_stays_within_share("planDefinitions", arguments_of(shapes[i]));
 }
 
-static void test_export_takes_less_memory_than_it_is_charged(void **state)
+TEST(test_export_takes_less_memory_than_it_is_charged)
 {
     const struct shape bindings = {"queues: {q: {}}\nexchanges: {e: {bindings: [",
                                    "{queue: q, routing-key: k@, match: {a: b}},", "]}}", 3000};
-    (void)state;
     assert_int_equal(call(&admin, "applyDefinitions", arguments_of(bindings)), 0);
     assert_stays_within_share("exportDefinitions", json_object());
     assert_stays_within_share("exportDefinitions", json_pack("{sb}", "json", true));
     assert_stays_within_share("exportDefinitions", json_pack("{sb}", "rabbitmq", true));
 }
 
-static void test_plan_of_40000_queues_fits_into_512_mib(void **state)
+TEST(test_plan_of_40000_queues_fits_into_512_mib)
 {
     struct shape queues = rabbitmq_queues;
-    (void)state;
     queues.count = 39999;
     fair_pool_resize(pool(), 512 * MIB / 2);
     assert_int_equal(call(&bob, "planDefinitions", arguments_of(queues)), 0);
@@ -115,10 +114,9 @@ static size_t bytes_per_transient_queue(unsigned node)
     return (heap_bytes() - before) / QUEUES;
 }
 
-static void test_transient_queue_takes_less_memory_than_it_is_charged(void **state)
+TEST(test_transient_queue_takes_less_memory_than_it_is_charged)
 {
     const size_t charged = TRANSIENT_QUEUE_BYTES;
-    (void)state;
     heap_select(nodes.hosts[at]);
     (void)bytes_per_transient_queue(controller);                     /* This fills the caches. */
     const size_t definition = bytes_per_transient_queue(controller); /* Another limit covers this part. */
@@ -145,10 +143,9 @@ static size_t bytes_per_attached_queue(const char *topic, unsigned partitions)
     return (heap_bytes() - before) / QUEUES;
 }
 
-static void test_attached_queue_takes_less_memory_than_it_is_charged(void **state)
+TEST(test_attached_queue_takes_less_memory_than_it_is_charged)
 {
     enum { ADDED = 3 }; /* Each node leads this many more partitions. A follower needs less memory. */
-    (void)state;
     heap_select(nodes.hosts[at]);
     (void)bytes_per_attached_queue("a", NODES); /* This fills the caches. */
     const size_t few = bytes_per_attached_queue("b", NODES);
@@ -156,16 +153,4 @@ static void test_attached_queue_takes_less_memory_than_it_is_charged(void **stat
     heap_select(NULL);
     printf("%zu of %u bytes for each partition\n", used, ATTACHED_PARTITION_BYTES);
     assert_in_range(used, ATTACHED_PARTITION_BYTES / 2, ATTACHED_PARTITION_BYTES);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_transient_queue_takes_less_memory_than_it_is_charged),
-        TEST(test_attached_queue_takes_less_memory_than_it_is_charged),
-        TEST(test_plan_takes_less_memory_than_it_is_charged),
-        TEST(test_export_takes_less_memory_than_it_is_charged),
-        TEST(test_plan_of_40000_queues_fits_into_512_mib),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

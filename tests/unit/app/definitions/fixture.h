@@ -6,13 +6,11 @@
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -36,8 +34,6 @@ enum { NODES = 3 };
     "            {'name': 'typed', 'vhost': 'shop', 'arguments': {'x-queue-type': 'quorum'}}],"              \
     " 'bindings': [{'source': 'e', 'destination': '" queue "', 'destination_type': 'queue'},"                \
     "              {'source': 'odd', 'destination': '" queue "', 'destination_type': 'queue'}]}"
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 struct pending {
     struct call_outcome outcome;

@@ -23,9 +23,10 @@ static char *large_document(void)
 }
 enum { LARGE_STEPS = 1 + QUEUES + 1 + BINDINGS + 2 };
 
-static void test_apply_completes_despite_controller_change_and_second_run_changes_nothing(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_apply_completes_despite_controller_change_and_second_run_changes_nothing)
 {
-    (void)state;
     char *text = large_document();
     start(&last, &admin, "applyDefinitions", document(text, false));
     while (!last.outcome.is_done && metadata_definition_counts(metadata()).bindings == 0)
@@ -43,9 +44,8 @@ static void test_apply_completes_despite_controller_change_and_second_run_change
     free(text);
 }
 
-static void test_paused_apply_continues_with_its_digest_on_another_node(void **state)
+TEST(test_paused_apply_continues_with_its_digest_on_another_node)
 {
-    (void)state;
     char *text = large_document();
     struct session other;
     unsigned calls = 0;
@@ -62,9 +62,8 @@ static void test_paused_apply_continues_with_its_digest_on_another_node(void **s
     free(text);
 }
 
-static void test_plan_beyond_the_users_share_of_memory_fails_and_frees_it(void **state)
+TEST(test_plan_beyond_the_users_share_of_memory_fails_and_frees_it)
 {
-    (void)state;
     char *text = large_document();
     struct fair_pool *pool = sessions_pool(bob.sessions, POOL_PLAN_BYTES);
     fair_pool_resize(pool, 2 << 20);
@@ -76,9 +75,8 @@ static void test_plan_beyond_the_users_share_of_memory_fails_and_frees_it(void *
     free(text);
 }
 
-static void test_canceled_apply_ends_and_can_be_repeated(void **state)
+TEST(test_canceled_apply_ends_and_can_be_repeated)
 {
-    (void)state;
     char *text = large_document();
     for (uint64_t delay_ms = 0; delay_ms < 200; delay_ms = 2 * delay_ms + 1) {
         struct api_call *running = start(&last, &admin, "applyDefinitions", document(text, false));
@@ -92,9 +90,8 @@ static void test_canceled_apply_ends_and_can_be_repeated(void **state)
     free(text);
 }
 
-static void test_apply_fails_if_the_plan_has_changed(void **state)
+TEST(test_apply_fails_if_the_plan_has_changed)
 {
-    (void)state;
     apply(&admin, "exchanges: {shown: }", false);
     assert_int_equal(call(&admin, "planDefinitions", document("exchanges: {}", true)), 0);
     json_t *confirmed = document("exchanges: {}", true);
@@ -104,9 +101,8 @@ static void test_apply_fails_if_the_plan_has_changed(void **state)
     assert_int_equal(metadata_definition_counts(metadata()).exchanges, 2);
 }
 
-static void test_pruning_spares_what_hidden_definitions_use(void **state)
+TEST(test_pruning_spares_what_hidden_definitions_use)
 {
-    (void)state;
     apply(&admin,
           "topics: {used: , unused: }\nqueues: {hidden: {topic: used}}\n"
           "exchanges: {e: {bindings: [{queue: hidden}]}}\n"
@@ -125,9 +121,8 @@ static void test_pruning_spares_what_hidden_definitions_use(void **state)
 }
 
 /* The calls start in either order, so the queue's creation falls into every phase of the pruning. */
-static void test_pruning_never_deletes_a_queue_that_is_attached_meanwhile(void **state)
+TEST(test_pruning_never_deletes_a_queue_that_is_attached_meanwhile)
 {
-    (void)state;
     struct pending attachment = {0};
     for (uint64_t delay_us = 0; delay_us < 40000; delay_us += 50 + delay_us / 3) {
         apply(&admin, "{topics: {t: {partitions: 1}}, queues: {}}", true);
@@ -145,9 +140,8 @@ static void test_pruning_never_deletes_a_queue_that_is_attached_meanwhile(void *
     json_decref(attachment.body);
 }
 
-static void test_queue_of_a_virtual_topic_needs_the_right_to_it_and_keeps_its_binding(void **state)
+TEST(test_queue_of_a_virtual_topic_needs_the_right_to_it_and_keeps_its_binding)
 {
-    (void)state;
     static const char queues[] = "{exchanges: {}, queues: {Consumer.A.VirtualTopic.t: }}";
     apply(&admin, "acls: [{user: bob, queue: '*', allow: [all]}]", false);
     assert_int_equal(call(&bob, "applyDefinitions", document(queues, false)), 0);
@@ -164,9 +158,8 @@ static void on_defined(struct definition_req *req, int status)
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
 }
 
-static void test_pruning_spares_transient_and_inexact_definitions(void **state)
+TEST(test_pruning_spares_transient_and_inexact_definitions)
 {
-    (void)state;
     const struct record_header binary = {"h", 1, (const unsigned char *)"a\0b", 3};
     const struct binding_meta bindings[] = {{"live", "transient", .routing_key = ""},
                                             {"odd", "q", false, "", &binary, 1}};
@@ -190,9 +183,8 @@ static void test_pruning_spares_transient_and_inexact_definitions(void **state)
     assert_true(result_has("is omitted") && !result_has("transient"));
 }
 
-static void test_json_with_surrogate_pairs_is_read(void **state)
+TEST(test_json_with_surrogate_pairs_is_read)
 {
-    (void)state;
     apply(&admin, "{\n\t\"exchanges\": {\"a\\ud83d\\ude00\\\\ud83d\": {\"internal\": true}}}", false);
     assert_non_null(metadata_exchange(metadata(), "/", "a\xf0\x9f\x98\x80\\ud83d"));
 }
@@ -205,9 +197,8 @@ static size_t count_mistakes(json_t *arguments)
 
 #define BILL(type) "bill: {" RECORD("Bill", type) ", references: {Money: money}}"
 
-static void test_plan_tests_schemas_with_their_future_levels_and_references(void **state)
+TEST(test_plan_tests_schemas_with_their_future_levels_and_references)
 {
-    (void)state;
     assert_int_equal(
         count_mistakes(document("schemas: {money: {" RECORD("Money", "long") "}, " BILL("Mony") "}", false)),
         1);
@@ -221,9 +212,8 @@ static void test_plan_tests_schemas_with_their_future_levels_and_references(void
     assert_true(result_has("bill") && result_has("incompatible"));
 }
 
-static void test_mistakes_hide_secrets_and_costly_documents_are_rejected(void **state)
+TEST(test_mistakes_hide_secrets_and_costly_documents_are_rejected)
 {
-    (void)state;
     static char deep[100000];
     assert_int_equal(
         count_mistakes(json_pack("{ss s{ss}}", "document", "queues: {q: {webhook-url: '${URL}'}}",
@@ -237,11 +227,10 @@ static void test_mistakes_hide_secrets_and_costly_documents_are_rejected(void **
                      ERR_INVALID_ARGUMENT);
 }
 
-static void test_step_that_fails_after_the_plan_hides_a_secret_url(void **state)
+TEST(test_step_that_fails_after_the_plan_hides_a_secret_url)
 {
     struct pending runs[2] = {0};
     const char *const urls[] = {"https://hook.example/first", "https://hook.example/second"};
-    (void)state;
 
     /* Both plan to create the queue, and one then finds it with the other URL. */
     for (size_t i = 0; i < 2; i++)
@@ -279,9 +268,8 @@ static json_t *repeated(const char *head, const char *item, unsigned count, cons
     return arguments;
 }
 
-static void test_aliases_cannot_multiply_the_work_of_a_plan(void **state)
+TEST(test_aliases_cannot_multiply_the_work_of_a_plan)
 {
-    (void)state;
     static char head[32000] = "exchanges:\n  a: &x {";
     for (char *end = head + strlen(head); end < head + 30000;)
         end = stpcpy(end, "bindings: ~, ");
@@ -294,16 +282,14 @@ static void test_aliases_cannot_multiply_the_work_of_a_plan(void **state)
     assert_true(result_has("too many references"));
 }
 
-static void test_plan_rejects_a_filter_that_a_new_queue_cannot_get(void **state)
+TEST(test_plan_rejects_a_filter_that_a_new_queue_cannot_get)
 {
-    (void)state;
     assert_int_equal(
         count_mistakes(document("{topics: {t: }, queues: {q: {topic: t, filter: order = A17}}}", false)), 1);
 }
 
-static void test_confirmed_pruning_changes_nothing_if_a_queue_has_messages(void **state)
+TEST(test_confirmed_pruning_changes_nothing_if_a_queue_has_messages)
 {
-    (void)state;
     const char *empty = "{exchanges: {}, queues: {}}";
     apply(&admin, "{exchanges: {e: {bindings: [{queue: q}]}}, queues: {q: }}", false);
     assert_int_equal(call(&admin, "planDefinitions", document(empty, true)), 0);
@@ -314,9 +300,8 @@ static void test_confirmed_pruning_changes_nothing_if_a_queue_has_messages(void 
     assert_int_equal(metadata_definition_counts(metadata()).bindings, 1);
 }
 
-static void test_plan_sees_the_replicas_of_every_partition(void **state)
+TEST(test_plan_sees_the_replicas_of_every_partition)
 {
-    (void)state;
     const char *text = "topics: {t: {partitions: 2, replicas: 3}}";
     apply(&admin, text, false);
     assert_int_equal(call(&admin, "movePartition",
@@ -326,9 +311,8 @@ static void test_plan_sees_the_replicas_of_every_partition(void **state)
     assert_true(result_has("\"old\":\"2\""));
 }
 
-static void test_plan_reports_likely_slips(void **state)
+TEST(test_plan_reports_likely_slips)
 {
-    (void)state;
     assert_int_equal(call(&admin, "applyDefinitions", document("queues:\n", true)), ERR_INVALID_ARGUMENT);
     apply(&admin, "queues:\n", false);
     assert_int_equal(call(&admin, "planDefinitions", document("queues: {<<: {}}", false)), 0);
@@ -339,9 +323,8 @@ static void test_plan_reports_likely_slips(void **state)
     assert_false(result_has("is neither in the file"));
 }
 
-static void test_plan_follows_the_default_of_dead_letter(void **state)
+TEST(test_plan_follows_the_default_of_dead_letter)
 {
-    (void)state;
     apply(&admin, "queues: {plain: , explicit: {dead-letter: queue}}", false);
     apply(&admin, "queues: {explicit: {dead-letter-exchange: amq.fanout}}", false);
     assert_true(result_has("\"old\":\"queue\""));
@@ -373,7 +356,7 @@ static unsigned apply_concurrently(const char *const texts[2], bool prunes, uint
     return failures;
 }
 
-static void test_concurrent_applies_of_one_document_all_succeed(void **state)
+TEST(test_concurrent_applies_of_one_document_all_succeed)
 {
     static const char *const native =
         "{topics: {t: {partitions: 2, replicas: 2, retention.ms: 60000}}, queues: {q: {topic: t}, s: "
@@ -385,7 +368,6 @@ static void test_concurrent_applies_of_one_document_all_succeed(void **state)
                              "'}}, acls: [{user: u, topic: t, allow: [read]}]}";
     static const char *const empty =
         "{topics: {}, queues: {}, exchanges: {}, vhosts: {}, policies: {}, schemas: {}, users: {}, acls: []}";
-    (void)state;
     for (uint64_t gap_us = 0; gap_us <= 5000; gap_us += 5000) {
         apply_concurrently((const char *[]){native, native}, false, gap_us);
         apply(&admin, native, false);
@@ -398,45 +380,16 @@ static void test_concurrent_applies_of_one_document_all_succeed(void **state)
 }
 
 /* A call that plans after the creation changes the definition instead, so not every round has a conflict. */
-static void test_concurrent_creation_with_other_values_fails(void **state)
+TEST(test_concurrent_creation_with_other_values_fails)
 {
     static const char *const rivals[][2] = {
         {"topics: {t: {retention.ms: 60000}}", "topics: {t: {retention.ms: 70000}}"},
         {"users: {u: {password-hash: 'sha256:" ZERO_HASH "'}}",
          "users: {u: {password-hash: 'md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA='}}"}};
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         for (unsigned round = 0; apply_concurrently(rivals[i], false, 0) == 0; round++) {
             assert_true(round < 10);
             apply(&admin, "{topics: {}, users: {}}", true);
         }
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_apply_completes_despite_controller_change_and_second_run_changes_nothing),
-        TEST(test_paused_apply_continues_with_its_digest_on_another_node),
-        TEST(test_plan_beyond_the_users_share_of_memory_fails_and_frees_it),
-        TEST(test_canceled_apply_ends_and_can_be_repeated),
-        TEST(test_apply_fails_if_the_plan_has_changed),
-        TEST(test_queue_of_a_virtual_topic_needs_the_right_to_it_and_keeps_its_binding),
-        TEST(test_pruning_spares_what_hidden_definitions_use),
-        TEST(test_pruning_never_deletes_a_queue_that_is_attached_meanwhile),
-        TEST(test_pruning_spares_transient_and_inexact_definitions),
-        TEST(test_json_with_surrogate_pairs_is_read),
-        TEST(test_plan_tests_schemas_with_their_future_levels_and_references),
-        TEST(test_mistakes_hide_secrets_and_costly_documents_are_rejected),
-        TEST(test_step_that_fails_after_the_plan_hides_a_secret_url),
-        TEST(test_aliases_cannot_multiply_the_work_of_a_plan),
-        TEST(test_plan_rejects_a_filter_that_a_new_queue_cannot_get),
-        TEST(test_confirmed_pruning_changes_nothing_if_a_queue_has_messages),
-        TEST(test_plan_sees_the_replicas_of_every_partition),
-        TEST(test_plan_reports_likely_slips),
-        TEST(test_plan_follows_the_default_of_dead_letter),
-        TEST(test_concurrent_applies_of_one_document_all_succeed),
-        TEST(test_concurrent_creation_with_other_values_fails),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

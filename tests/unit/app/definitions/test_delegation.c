@@ -238,15 +238,15 @@ static bool random_operations_are_safe(void)
     return is_safe;
 }
 
-static void test_random_operations_give_no_right_that_the_delegate_lacks(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_random_operations_give_no_right_that_the_delegate_lacks)
 {
-    (void)state;
     assert_true(random_operations_are_safe());
 }
 
-static void test_random_operations_detect_an_evaded_denial(void **state)
+TEST(test_random_operations_detect_an_evaded_denial)
 {
-    (void)state;
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(cluster, i)->sabotage = SABOTAGE_DELEGATE_EVADES_DENIAL;
     assert_false(random_operations_are_safe());
@@ -254,10 +254,9 @@ static void test_random_operations_detect_an_evaded_denial(void **state)
 
 /* ---- single cases ---- */
 
-static void test_delegate_lists_exports_and_prunes_only_its_scope(void **state)
+TEST(test_delegate_lists_exports_and_prunes_only_its_scope)
 {
     static const char *const lists[] = {"listUsers", "listAcls", "listQuotas", "listPermissions"};
-    (void)state;
     apply(&admin, world, false);
     PASSES(&admin, "alterQuota", "{'user': 'other', 'fetch_bytes_per_s': 9}");
     PASSES(&admin, "setPermission", "{'user': 'other', 'tags': ['management']}");
@@ -283,13 +282,12 @@ static void test_delegate_lists_exports_and_prunes_only_its_scope(void **state)
 }
 
 /* The administrator's change is committed after bob's node has admitted the call. */
-static void test_change_that_races_with_a_grant_or_a_withdrawal_is_denied(void **state)
+TEST(test_change_that_races_with_a_grant_or_a_withdrawal_is_denied)
 {
     static const char *const races[][2] = {
         {"createAcls", "{'rules': [" READS("User:s.0", "*") "]}"},
         {"revokeAcl", "{'principal': 'User:bob', 'operation': 'alter', 'resource': 'scope', 'name': 's.'}"}};
     struct pending first = {0};
-    (void)state;
     apply(&admin, "acls: [" DELEGATION "]", false);
     for (size_t i = 0; i < COUNT_OF(races); i++) {
         start(&first, &admin, races[i][0], json_loads(quoted(races[i][1]), 0, NULL));
@@ -299,9 +297,8 @@ static void test_change_that_races_with_a_grant_or_a_withdrawal_is_denied(void *
     json_decref(first.body);
 }
 
-static void test_reserved_names_and_public_rights_give_no_login(void **state)
+TEST(test_reserved_names_and_public_rights_give_no_login)
 {
-    (void)state;
     strcpy(((struct node_config *)admin.service->config)->security.oauth_user_prefix, "s.sso:");
     apply(&admin, "acls: [" DELEGATION "{user: bob, scope: ad, allow: [alter]}]", false);
     DENIED("setPassword", "{'user': 'admin', 'password': 'any horse'}");
@@ -315,9 +312,8 @@ static void test_reserved_names_and_public_rights_give_no_login(void **state)
     PASSES(&bob, "deleteUser", "{'user': 's.a'}");
 }
 
-static void test_role_of_a_token_delegates_and_scopes_do_not_nest(void **state)
+TEST(test_role_of_a_token_delegates_and_scopes_do_not_nest)
 {
-    (void)state;
 #define DELEGATES(scope)                                                                                     \
     "{'principal': 'Role:leads', 'operation': 'alter', 'resource': 'scope', 'name': '" scope "'}"
     PASSES(&admin, "createAcls", "{'rules': [%s, %s]}", DELEGATES("s."), READS("Role:leads", "s.t"));
@@ -330,22 +326,20 @@ static void test_role_of_a_token_delegates_and_scopes_do_not_nest(void **state)
         assert_int_equal(run(&admin, "createAcls", "{'rules': [%s]}", invalid[i]), ERR_INVALID_ARGUMENT);
 }
 
-static void test_prefix_of_the_other_virtual_hosts_does_not_include_the_default_one(void **state)
+TEST(test_prefix_of_the_other_virtual_hosts_does_not_include_the_default_one)
 {
     static const char grant[] = "{'rules': [{'principal': 'User:a@/', 'operation': 'read', "
                                 "'resource': 'queue', 'pattern': 'prefixed', 'name': '@/'}]}";
-    (void)state;
     apply(&admin, "acls: [" ALL_OF("queue", "@") "{user: bob, scope: '@/', allow: [alter]}]", false);
     DENIED("createAcls", grant);
     apply(&admin, "acls: [" ALL_OF("queue", "@/") "]", false);
     PASSES(&bob, "createAcls", grant);
 }
 
-static void test_denied_topic_is_not_granted_through_an_attached_queue(void **state)
+TEST(test_denied_topic_is_not_granted_through_an_attached_queue)
 {
     static const char grant[] = "{'rules': [{'principal': 'User:a@v', 'operation': '%s', "
                                 "'resource': 'queue', 'name': '@v/%s'}]}";
-    (void)state;
     apply(&admin, world, false);
     PASSES(&admin, "createTopic", "{'name': 's.secret'}");
     PASSES(&admin, "putQueue", "{'vhost': 'v', 'queue': 'q', 'settings': {'topic': 's.secret'}}");
@@ -360,9 +354,8 @@ static int store(const char *topic, size_t bytes)
                                BATCH_ADDS, bytes, NULL);
 }
 
-static void test_users_of_a_scope_have_one_quota_and_one_share(void **state)
+TEST(test_users_of_a_scope_have_one_quota_and_one_share)
 {
-    (void)state;
     apply(&admin, "acls: [" DELEGATION "{user: '*', topic: s., prefix: true, allow: [all]}]", false);
     PASSES(&admin, "alterQuota", "{'user': 'bob', 'fetch_bytes_per_s': 1000}");
     DENIED("createUser", "{'name': 's.a', " HASH "}");
@@ -403,7 +396,7 @@ static unsigned fill(const char *operation, const char *arguments, const char *u
     }
 }
 
-static void test_scope_fills_only_its_part_of_each_table(void **state)
+TEST(test_scope_fills_only_its_part_of_each_table)
 {
     static const struct {
         enum limit_id limit;
@@ -420,7 +413,6 @@ static void test_scope_fills_only_its_part_of_each_table(void **state)
         {LIMIT_PERMISSION_BYTES, 4096, "setPermission",
          "{'user': '%s', 'vhost': 'v', 'configure': '', 'write': '', 'read': '^q'}"},
     };
-    (void)state;
     apply(&admin, "{vhosts: {v: {}}, acls: [" DELEGATION "]}", false);
     for (size_t i = 0; i < COUNT_OF(tables); i++) {
         print_message("%s\n", limit_spec(tables[i].limit)->name);
@@ -431,14 +423,13 @@ static void test_scope_fills_only_its_part_of_each_table(void **state)
     }
 }
 
-static void test_denied_request_with_several_steps_changes_nothing(void **state)
+TEST(test_denied_request_with_several_steps_changes_nothing)
 {
     static const char *const requests[] = {
         "PUT /api/users/s.new {'password':'any horse','tags':'administrator'}",
         "PUT /api/users/s.a {'password':'any horse','tags':'administrator'}",
         "POST /api/users/bulk-delete {'users':['s.a','s.strong']}", "DELETE /api/vhosts/v"};
     struct registry_client c = {.cluster = cluster, .user = "bob"};
-    (void)state;
     apply(&admin, world, false);
     assert_int_equal(registry_client_call(&c, "PUT /api/users/s.a {'password':'old horse','tags':''}"), 201);
     apply(&bob, "users: {s.b: {password-hash: none, tags: [management]}}", false);
@@ -466,22 +457,4 @@ static void test_denied_request_with_several_steps_changes_nothing(void **state)
     call(&bob, "applyDefinitions",
          document("users: {s.b: {password-hash: none, tags: [management]}}", false));
     assert_true(result_has("a quota that the scope lacks") && metadata_user_has_tag(metadata(), "s.b", "x"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_random_operations_give_no_right_that_the_delegate_lacks),
-        TEST(test_random_operations_detect_an_evaded_denial),
-        TEST(test_delegate_lists_exports_and_prunes_only_its_scope),
-        TEST(test_change_that_races_with_a_grant_or_a_withdrawal_is_denied),
-        TEST(test_reserved_names_and_public_rights_give_no_login),
-        TEST(test_role_of_a_token_delegates_and_scopes_do_not_nest),
-        TEST(test_prefix_of_the_other_virtual_hosts_does_not_include_the_default_one),
-        TEST(test_denied_topic_is_not_granted_through_an_attached_queue),
-        TEST(test_users_of_a_scope_have_one_quota_and_one_share),
-        TEST(test_scope_fills_only_its_part_of_each_table),
-        TEST(test_denied_request_with_several_steps_changes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

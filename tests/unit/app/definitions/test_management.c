@@ -382,7 +382,9 @@ static int set_up_node(void **state)
     return 0;
 }
 
-static void test_every_operation_preserves_every_object(void **state)
+TEST_FIXTURE(set_up_node, tear_down);
+
+TEST(test_every_operation_preserves_every_object)
 {
     static void (*const operations[])(const struct object *) = {describe,
                                                                 apply_one_setting_and_reset_it,
@@ -392,7 +394,6 @@ static void test_every_operation_preserves_every_object(void **state)
                                                                 recreate_from_export,
                                                                 add_and_remove_labels};
     const struct object *const end = objects + sizeof objects / sizeof objects[0];
-    (void)state;
     for (const struct object *o = objects; o < end; o++) {
         outcome = (struct call_outcome){0};
         o->create();
@@ -410,11 +411,10 @@ static void test_every_operation_preserves_every_object(void **state)
     free(before);
 }
 
-static void test_labels_and_names_make_no_object_managed(void **state)
+TEST(test_labels_and_names_make_no_object_managed)
 {
     static const struct object plain[] = {
         {NULL, TOPIC, "t", NULL}, {NULL, QUEUE, "g@t", NULL}, {NULL, EXCHANGE, "e", NULL}};
-    (void)state;
     apply(&admin, "queues: {g@t: {topic: t}}\nexchanges: {e: {type: " EXCHANGE_TYPE "}}", false);
     const size_t labeled = HAS_SQS ? 3 : 2; /* The other types of exchange have no labels. */
     for (size_t i = 0; i < labeled; i++) {
@@ -425,9 +425,8 @@ static void test_labels_and_names_make_no_object_managed(void **state)
     assert_int_equal(number("delete"), 3);
 }
 
-static void test_plain_queue_keeps_its_protections_and_attributes(void **state)
+TEST(test_plain_queue_keeps_its_protections_and_attributes)
 {
-    (void)state;
     apply(&admin,
           "queues: {q: {ttl: 1h, attribute.sqs.tag.a: b, redrive-allow-policy: "
           "'{\"redrivePermission\":\"denyAll\"}'}}",
@@ -438,9 +437,8 @@ static void test_plain_queue_keeps_its_protections_and_attributes(void **state)
     assert_int_equal(q->management.attribute_count, 1);
 }
 
-static void test_plain_object_cannot_get_a_manager(void **state)
+TEST(test_plain_object_cannot_get_a_manager)
 {
-    (void)state;
     apply(&admin, "{queues: {t: }, exchanges: {t: {type: " EXCHANGE_TYPE "}}}", false);
     for (enum kind kind = TOPIC; kind <= EXCHANGE; kind++)
         try_to_change_management(&(struct object){.kind = kind, .name = "t"});
@@ -448,20 +446,18 @@ static void test_plain_object_cannot_get_a_manager(void **state)
                      ERR_DEFINITION_DIFFERS);
 }
 
-static void test_sealed_topic_stays_sealed(void **state)
+TEST(test_sealed_topic_stays_sealed)
 {
     const struct object o = {.kind = TOPIC, .name = "s"};
-    (void)state;
     apply(&admin, "topics: {s: {partitions: 1, managed-by: nats, subjects.sealed: true}}", false);
     assert_int_equal(reset(&o, "subjects.sealed"), ERR_INVALID_CONFIG);
     (void)call(&admin, "applyDefinitions", document(document_with(&o, "subjects.sealed", "false"), false));
     assert_true(result_has("cannot be undone"));
 }
 
-static void test_only_a_managed_queue_inherits_its_topic(void **state)
+TEST(test_only_a_managed_queue_inherits_its_topic)
 {
     const char *const text = "queues: {q: {hold: false}}";
-    (void)state;
     assert_int_equal(call(&admin, "applyDefinitions", document(text, false)), ERR_INVALID_ARGUMENT);
     assert_true(result_has("set topic too"));
     apply(&admin, "queues: {q: {topic: t, managed-by: other}}", false);
@@ -469,11 +465,10 @@ static void test_only_a_managed_queue_inherits_its_topic(void **state)
     assert_false(metadata_queue(metadata(), VHOST_DEFAULT, "q")->settings.hold);
 }
 
-static void test_creation_of_an_exchange_is_audited_with_its_management(void **state)
+TEST_WITH(test_creation_of_an_exchange_is_audited_with_its_management, set_up, tear_down)
 {
     struct bytes log = {0};
     char path[64];
-    (void)state;
     apply(&admin, "exchanges: {e: {managed-by: other, attribute.other.a: b}}", false);
     sim_run_for(cluster->sim, 2000 * NS_PER_MS);
     snprintf(path, sizeof path, "/nodes/%u/audit.log", at + 1);
@@ -483,7 +478,7 @@ static void test_creation_of_an_exchange_is_audited_with_its_management(void **s
     bytes_close(&log);
 }
 
-static void test_invalid_management_is_rejected(void **state)
+TEST(test_invalid_management_is_rejected)
 {
     static const char *const cases[][2] = {
         {"{'managed_by': 'A B'}", "is invalid"},
@@ -495,7 +490,6 @@ static void test_invalid_management_is_rejected(void **state)
         {"{'rules': 'redelivers-in-order', 'settings': {'topic': 't', 'key-affinity': 'sticky'}}",
          "excludes"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         json_t *arguments = json_loads(quoted(cases[i][0]), 0, NULL);
         json_object_set_new(arguments, "queue", json_string("q"));
@@ -504,9 +498,8 @@ static void test_invalid_management_is_rejected(void **state)
     }
 }
 
-static void test_snapshot_with_a_removed_attribute_is_rejected(void **state)
+TEST(test_snapshot_with_a_removed_attribute_is_rejected)
 {
-    (void)state;
     apply(&admin, "queues: {q: {attribute.a.b: c}}\nexchanges: {e: {attribute.a.b: c}}", false);
     for (enum kind kind = QUEUE; kind <= EXCHANGE; kind++) {
         struct bytes valid = {0};
@@ -524,22 +517,4 @@ static void test_snapshot_with_a_removed_attribute_is_rejected(void **state)
         flotilla__metadata_snapshot__free_unpacked(s, NULL);
         bytes_close(&valid);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_every_operation_preserves_every_object, set_up_node, tear_down),
-        cmocka_unit_test_setup_teardown(test_labels_and_names_make_no_object_managed, set_up_node, tear_down),
-        cmocka_unit_test_setup_teardown(test_plain_queue_keeps_its_protections_and_attributes, set_up_node,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_invalid_management_is_rejected, set_up_node, tear_down),
-        cmocka_unit_test_setup_teardown(test_snapshot_with_a_removed_attribute_is_rejected, set_up_node,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_plain_object_cannot_get_a_manager, set_up_node, tear_down),
-        cmocka_unit_test_setup_teardown(test_sealed_topic_stays_sealed, set_up_node, tear_down),
-        cmocka_unit_test_setup_teardown(test_only_a_managed_queue_inherits_its_topic, set_up_node, tear_down),
-        TEST(test_creation_of_an_exchange_is_audited_with_its_management),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

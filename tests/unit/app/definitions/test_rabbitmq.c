@@ -32,9 +32,10 @@ static int put_vhost(const char *vhost, const char *type)
     return call(&admin, "putVhost", json_pack("{ss ss*}", "vhost", vhost, "default_queue_type", type));
 }
 
-static void test_imported_default_queue_type_selects_policies_and_ends_with_its_vhost(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_imported_default_queue_type_selects_policies_and_ends_with_its_vhost)
 {
-    (void)state;
     apply_rabbitmq_policy("quorum", "'dead-letter-exchange': 'amq.fanout', 'delivery-limit': 5");
     assert_false(result_has("differs"));
     assert_int_equal(put_vhost("shop", NULL), 0);
@@ -58,9 +59,8 @@ static bool has_default_types(const char *first, const char *second)
     return strcmp(a, first) == 0 && strcmp(b, second) == 0;
 }
 
-static void test_default_queue_types_survive_both_exports_and_pruning(void **state)
+TEST(test_default_queue_types_survive_both_exports_and_pruning)
 {
-    (void)state;
     apply(&admin, "{default-queue-type: quorum, vhosts: {shop: {default-queue-type: stream}}}", false);
     for (int rabbitmq = 0; rabbitmq < 2; rabbitmq++) {
         assert_int_equal(call(&admin, "exportDefinitions", json_pack("{sb}", "rabbitmq", rabbitmq)), 0);
@@ -83,10 +83,9 @@ static void test_default_queue_types_survive_both_exports_and_pruning(void **sta
     assert_int_not_equal(call(&admin, "applyDefinitions", document("default-queue-type: lazy", false)), 0);
 }
 
-static void test_description_and_tags_of_vhosts_survive_both_exports(void **state)
+TEST(test_description_and_tags_of_vhosts_survive_both_exports)
 {
     static const char set[] = "{description: Main, vhosts: {shop: {description: 'A: b', tags: 'team a,eu'}}}";
-    (void)state;
     apply(&admin, set, false);
     for (int rabbitmq = 0; rabbitmq < 2; rabbitmq++) {
         assert_int_equal(call(&admin, "exportDefinitions", json_pack("{sb}", "rabbitmq", rabbitmq)), 0);
@@ -100,12 +99,11 @@ static void test_description_and_tags_of_vhosts_survive_both_exports(void **stat
     }
 }
 
-static void test_short_password_fails_the_plan_unless_it_is_unchanged(void **state)
+TEST(test_short_password_fails_the_plan_unless_it_is_unchanged)
 {
     const char *text =
         quoted("{'users': [{'name': 'app', 'password': 'seven77'}], 'queues': [{'name': 'q'}]}");
     struct node_config *config = (struct node_config *)admin.service->config;
-    (void)state;
     assert_int_not_equal(call(&admin, "applyDefinitions", document(text, false)), 0);
     assert_true(result_has("at least 8 characters") && !result_has("seven77"));
     assert_null(metadata_queue(metadata(), "/", "q"));
@@ -115,16 +113,14 @@ static void test_short_password_fails_the_plan_unless_it_is_unchanged(void **sta
     apply(&admin, text, false);
 }
 
-static void test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys(void **state)
+TEST(test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys)
 {
-    (void)state;
     apply_rabbitmq_policy("classic", "'target-group-size': 5, 'max-length': 4321");
     assert_true(result_has("without its number of replicas") && result_has("4321"));
 }
 
-static void test_policy_without_known_keys_still_shields_its_queues(void **state)
+TEST(test_policy_without_known_keys_still_shields_its_queues)
 {
-    (void)state;
     apply(
         &admin,
         quoted("{'queues': [{'name': 'q'}], 'policies': ["
@@ -135,11 +131,10 @@ static void test_policy_without_known_keys_still_shields_its_queues(void **state
     assert_true(result_has("\"ttl\":\"none\""));
 }
 
-static void test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_rest(void **state)
+TEST(test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_rest)
 {
     static const char *const findings[] = {"no shovels",    "x-random",     "x-queue-mode",
                                            "its source or", "routing keys", "keeps its password"};
-    (void)state;
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     for (size_t i = 0; i < sizeof(findings) / sizeof(findings[0]); i++)
         assert_true(result_has(findings[i]));
@@ -163,9 +158,8 @@ static void test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_res
                      ERR_INVALID_ARGUMENT);
 }
 
-static void test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes(void **state)
+TEST(test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes)
 {
-    (void)state;
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     assert_true(app_may(ACL_READ, ACL_QUEUE, "other") && app_may(ACL_WRITE, ACL_EXCHANGE, "f"));
     assert_false(app_may(ACL_READ, ACL_QUEUE, "@shop/typed") || app_may(ACL_WRITE, ACL_EXCHANGE, "e"));
@@ -181,10 +175,9 @@ static void test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes(v
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 0);
 }
 
-static void test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them(void **state)
+TEST(test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them)
 {
     const struct acl deny = {ACL_EXCHANGE, ACL_LITERAL, "e", "User:app", "*", ACL_WRITE, ACL_DENY};
-    (void)state;
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     size_t count = acl_table_count(metadata_acls(metadata()));
     apply(&admin, "acls: []", true);
@@ -198,9 +191,8 @@ static void test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_t
     assert_false(app_may(ACL_WRITE, ACL_EXCHANGE, "e"));
 }
 
-static void test_permission_leaves_an_identical_rule_that_existed_before(void **state)
+TEST(test_permission_leaves_an_identical_rule_that_existed_before)
 {
-    (void)state;
     apply(&admin, "acls: [{user: app, exchange: e, deny: [write]}]", false);
     apply(&admin, quoted(RABBITMQ_FILE(".*", "q")), false);
     apply(&admin, "acls: []", true);
@@ -214,9 +206,8 @@ static void test_permission_leaves_an_identical_rule_that_existed_before(void **
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 1);
 }
 
-static void test_permission_leaves_an_identical_rule_that_was_created_after_it(void **state)
+TEST(test_permission_leaves_an_identical_rule_that_was_created_after_it)
 {
-    (void)state;
     apply(&admin, quoted(RABBITMQ_FILE("^q$", "q")), false);
     apply(&admin, "acls: [{user: app, queue: q, allow: [read]}]", false);
     assert_true(result_has("ends with it"));
@@ -252,9 +243,8 @@ static void assert_one_run_leaves(const char *sections, const char *acls, size_t
     assert_int_equal(number("done"), 0);
 }
 
-static void test_listed_rule_outlasts_its_permission(void **state)
+TEST(test_listed_rule_outlasts_its_permission)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
         assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
         assert_one_run_leaves(endings[i], DENY_RULE, 1);
@@ -262,9 +252,8 @@ static void test_listed_rule_outlasts_its_permission(void **state)
     }
 }
 
-static void test_listed_rule_is_taken_over_before_its_permission_changes(void **state)
+TEST(test_listed_rule_is_taken_over_before_its_permission_changes)
 {
-    (void)state;
     assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
     struct pending p = {0};
     start(&p, &admin, "applyDefinitions", document(APP_WITH(".*") DENY_RULE, false));
@@ -276,18 +265,16 @@ static void test_listed_rule_is_taken_over_before_its_permission_changes(void **
     assert_one_run_leaves("", "acls: []", 0);
 }
 
-static void test_unlisted_identical_rule_is_pruned_with_its_permission(void **state)
+TEST(test_unlisted_identical_rule_is_pruned_with_its_permission)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(endings) / sizeof(endings[0]); i++) {
         assert_one_run_leaves(APP_WITH("^a"), DENY_RULE, 1);
         assert_one_run_leaves(endings[i], "acls: []", 0);
     }
 }
 
-static void test_unlisted_rule_stays_for_a_new_permission(void **state)
+TEST(test_unlisted_rule_stays_for_a_new_permission)
 {
-    (void)state;
     assert_one_run_leaves("", DENY_RULE, 1);
     assert_one_run_leaves(APP_WITH("^a"), "acls: []", 1);
 }
@@ -299,9 +286,8 @@ static char *export_with_users(void)
     return strdup(json_string_value(json_object_get(last.body, "document")));
 }
 
-static void test_exported_permissions_are_rebuilt_and_can_be_revoked(void **state)
+TEST(test_exported_permissions_are_rebuilt_and_can_be_revoked)
 {
-    (void)state;
     apply(&admin,
           "vhosts: {v: {}}\n"
           "acls: [{user: app, queue: q, allow: [read]}]\n"
@@ -364,9 +350,8 @@ static bool bob_sees(const char *vhost)
 }
 
 /* These are the results of RabbitMQ 4.2. */
-static void test_tag_monitoring_shows_only_the_vhosts_with_a_permission(void **state)
+TEST(test_tag_monitoring_shows_only_the_vhosts_with_a_permission)
 {
-    (void)state;
     apply(&admin, "{queues: {jobs: }, vhosts: {a: {queues: {jobs: }}, a/%2F: {queues: {jobs: }}}}", false);
     set_bobs_tags("monitoring");
     assert_false(bob_sees("/") || bob_sees("a") || bob_sees("a/%2F"));
@@ -390,9 +375,8 @@ static int put_bobs_policy(const char *vhost, bool is_operator)
                           "pattern", "^q", "settings", "max-length", "5"));
 }
 
-static void test_tag_policymaker_allows_policies_where_the_user_has_all_rights(void **state)
+TEST(test_tag_policymaker_allows_policies_where_the_user_has_all_rights)
 {
-    (void)state;
     apply(&admin, "{vhosts: {a: {}, b: {}, c: {}}, acls: [{user: other, queue: '@a/q', deny: [all]}]}",
           false);
     set_bobs_patterns("/", ".*");
@@ -412,9 +396,8 @@ static void test_tag_policymaker_allows_policies_where_the_user_has_all_rights(v
     assert_int_equal(put_bobs_policy("a", false), ERR_CLUSTER_DENIED);
 }
 
-static void test_deleting_a_vhost_deletes_its_permissions(void **state)
+TEST(test_deleting_a_vhost_deletes_its_permissions)
 {
-    (void)state;
     apply(&admin,
           quoted("{'vhosts': [{'name': 'a'}, {'name': 'a/b'}], 'permissions': ["
                  "{'user': 'bob', 'vhost': 'a', 'configure': '', 'write': '', 'read': '.*'},"
@@ -433,9 +416,8 @@ static void test_deleting_a_vhost_deletes_its_permissions(void **state)
     assert_true(result_has("kept") && !result_has("gone"));
 }
 
-static void test_import_never_changes_the_password_of_a_super_user(void **state)
+TEST(test_import_never_changes_the_password_of_a_super_user)
 {
-    (void)state;
     apply(&admin, "users: {admin: {password-hash: 'md5:AAAAAAAAAAAAAAAAAAAAAAAAAAA='}}", false);
     assert_int_equal(
         call(&admin, "setPassword", json_pack("{ss ss}", "user", "admin", "password", "new horse")), 0);
@@ -445,9 +427,8 @@ static void test_import_never_changes_the_password_of_a_super_user(void **state)
     assert_int_not_equal(user_verifier(metadata_user(metadata(), "admin"), SCRAM_SHA_256).mechanism, 0);
 }
 
-static void test_topic_permission_for_the_default_exchange_is_skipped(void **state)
+TEST(test_topic_permission_for_the_default_exchange_is_skipped)
 {
-    (void)state;
     apply(&admin,
           quoted("{'queues': [{'name': 'q'}], 'topic_permissions': ["
                  "{'user': 'bob', 'vhost': '/', 'exchange': '', 'write': '^a', 'read': '^a'}]}"),
@@ -467,9 +448,8 @@ static bool body_is_too_large(const char *request, int size)
     return strstr(client.body, "2 MiB") != NULL;
 }
 
-static void test_only_a_document_may_be_a_large_body_of_the_management_api(void **state)
+TEST(test_only_a_document_may_be_a_large_body_of_the_management_api)
 {
-    (void)state;
     assert_false(body_is_too_large("PUT /api/queues/%2F/q", 2 << 20));
     assert_true(body_is_too_large("PUT /api/queues/%2F/q", (2 << 20) + 1));
     assert_false(body_is_too_large("POST /api/definitions", (2 << 20) + 1));
@@ -490,9 +470,8 @@ static void restart_with_file(unsigned index, const char *text)
     sim_run_for(cluster->sim, 15000 * NS_PER_MS);
 }
 
-static void test_definitions_file_is_applied_once_for_each_content(void **state)
+TEST(test_definitions_file_is_applied_once_for_each_content)
 {
-    (void)state;
     unsigned first = (at + 1) % NODES, second = (at + 2) % NODES;
     restart_with_file(first, RABBITMQ_FILE(".*", "q"));
     assert_true(app_may(ACL_READ, ACL_QUEUE, "q"));
@@ -514,9 +493,8 @@ static bool reports_failed_import(unsigned index)
     return false;
 }
 
-static void test_failed_definitions_file_is_a_problem_until_it_is_applied(void **state)
+TEST(test_failed_definitions_file_is_a_problem_until_it_is_applied)
 {
-    (void)state;
     unsigned other = (at + 1) % NODES;
     assert_int_equal(declare("/", "q", "{}"), 0);
     restart_with_file(other, RABBITMQ_FILE(".*", "q"));
@@ -530,35 +508,4 @@ static void test_failed_definitions_file_is_a_problem_until_it_is_applied(void *
         sim_run_for(cluster->sim, 1000 * NS_PER_MS);
     }
     assert_int_equal(declare("/", "q", "{}"), ERR_DEFINITION_DIFFERS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_imported_default_queue_type_selects_policies_and_ends_with_its_vhost),
-        TEST(test_default_queue_types_survive_both_exports_and_pruning),
-        TEST(test_description_and_tags_of_vhosts_survive_both_exports),
-        TEST(test_short_password_fails_the_plan_unless_it_is_unchanged),
-        TEST(test_rabbitmq_policy_with_five_replicas_keeps_its_other_keys),
-        TEST(test_policy_without_known_keys_still_shields_its_queues),
-        TEST(test_rabbitmq_file_is_equivalent_to_declarations_and_reports_the_rest),
-        TEST(test_changed_rabbitmq_file_revokes_rights_and_keeps_manual_changes),
-        TEST(test_pruning_keeps_the_rules_of_permissions_and_an_import_restores_them),
-        TEST(test_permission_leaves_an_identical_rule_that_existed_before),
-        TEST(test_permission_leaves_an_identical_rule_that_was_created_after_it),
-        TEST(test_listed_rule_outlasts_its_permission),
-        TEST(test_listed_rule_is_taken_over_before_its_permission_changes),
-        TEST(test_unlisted_identical_rule_is_pruned_with_its_permission),
-        TEST(test_unlisted_rule_stays_for_a_new_permission),
-        TEST(test_exported_permissions_are_rebuilt_and_can_be_revoked),
-        TEST(test_tag_monitoring_shows_only_the_vhosts_with_a_permission),
-        TEST(test_tag_policymaker_allows_policies_where_the_user_has_all_rights),
-        TEST(test_deleting_a_vhost_deletes_its_permissions),
-        TEST(test_import_never_changes_the_password_of_a_super_user),
-        TEST(test_topic_permission_for_the_default_exchange_is_skipped),
-        TEST(test_only_a_document_may_be_a_large_body_of_the_management_api),
-        TEST(test_definitions_file_is_applied_once_for_each_content),
-        TEST(test_failed_definitions_file_is_a_problem_until_it_is_applied),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,9 +20,10 @@ static void expect(const struct session *session, const char *id, const char *ar
         fail_msg("%s: %s", id, json_dumps(last.body, 0));
 }
 
-static void test_role_applies_until_it_is_unassigned_or_deleted(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_role_applies_until_it_is_unassigned_or_deleted)
 {
-    (void)state;
     apply(&admin, SUPPORT "acls: [{user: app, topic: ab, allow: [read]}]", false);
     assert_true(app_may(ACL_READ, ACL_TOPIC, "ax"));
     assert_false(app_may(ACL_READ, ACL_TOPIC, "ab"));
@@ -62,9 +63,8 @@ static void test_role_applies_until_it_is_unassigned_or_deleted(void **state)
     assert_true(result_has("user_roles"));
 }
 
-static void test_roles_are_exported_and_pruned_as_their_own_section(void **state)
+TEST(test_roles_are_exported_and_pruned_as_their_own_section)
 {
-    (void)state;
     apply(&admin,
           SUPPORT "acls: [{user: app, topic: own, allow: [read]}, {user: app, role: admin, host: 10.0.0.2, "
                   "allow: [assume]}]",
@@ -224,15 +224,13 @@ static void call_every_operation(const char *role)
     assert_int_equal(acl_table_count(metadata_acls(metadata())), 2);
 }
 
-static void test_viewer_sees_no_messages_users_or_secrets(void **state)
+TEST(test_viewer_sees_no_messages_users_or_secrets)
 {
-    (void)state;
     call_every_operation("viewer");
 }
 
-static void test_operator_obtains_no_messages_secrets_or_rights(void **state)
+TEST(test_operator_obtains_no_messages_secrets_or_rights)
 {
-    (void)state;
     call_every_operation("operator");
     expect(&bob, "startVerification", "{'url': 'file:///x'}", ERR_CLUSTER_DENIED);
     expect(&bob, "listRestorePoints", "{'url': 'file:///x'}", ERR_CLUSTER_DENIED);
@@ -240,15 +238,4 @@ static void test_operator_obtains_no_messages_secrets_or_rights(void **state)
     expect(&bob, "alterQueue", "{'queue': 'hook', 'settings': {'webhook-url': 'https://hook.example/own'}}",
            ERR_QUEUE_DENIED);
     expect(&bob, "alterQueue", "{'queue': 'x', 'settings': {'dead-letter-queue': 'hook'}}", ERR_QUEUE_DENIED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_role_applies_until_it_is_unassigned_or_deleted),
-        TEST(test_roles_are_exported_and_pruned_as_their_own_section),
-        TEST(test_viewer_sees_no_messages_users_or_secrets),
-        TEST(test_operator_obtains_no_messages_secrets_or_rights),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -189,9 +189,8 @@ void accept_loss(const bool *commits)
     router_fixture_run(&f, 1500);
 }
 
-int print_last_scenario(void **state)
+int print_last_scenario(void **)
 {
-    (void)state;
     print_message("the last scenario: %s\n", scenario);
     return 0;
 }

@@ -9,11 +9,9 @@
 #include "node/partition/internal.h"
 #include "tests/unit/support/router_fixture.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SCRUB_MS = 2000, FIRST_OWN_INDEX = 3, ENTRIES_MAX = 128, OFFSETS_MAX = 64 };
 
@@ -58,7 +56,5 @@ void await_loss(uint64_t first, uint64_t end);
 /* `commits` decides each undecided transaction by its first offset, and may be NULL if there is none. */
 void accept_loss(const bool *commits);
 int print_last_scenario(void **state);
-
-#define TEST(name) cmocka_unit_test_teardown(name, print_last_scenario)
 
 #endif

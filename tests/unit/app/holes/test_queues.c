@@ -81,10 +81,11 @@ static void check_queue_after_loss(const char *settings, uint64_t first, uint64_
     assert_true(may_repeat || (stats.removed[QUEUE_RULE_UNREADABLE] == lost && stats.published == MESSAGES));
 }
 
-static void test_giving_up_any_entries_of_a_queue_removes_no_other_message(void **state)
+TEST_FIXTURE(NULL, print_last_scenario);
+
+TEST(test_giving_up_any_entries_of_a_queue_removes_no_other_message)
 {
     static const char *const queues[] = {"", "topic=t", "priorities=3 max-length=100"};
-    (void)state;
     for (unsigned variant = 0; variant < 12; variant++) {
         const uint64_t length = variant & 1 ? 3 : 1;
         end_index = ENTRIES_MAX;
@@ -97,10 +98,9 @@ static void test_giving_up_any_entries_of_a_queue_removes_no_other_message(void 
     }
 }
 
-static void test_queue_delivers_the_other_messages_and_keeps_the_unreadable_ones(void **state)
+TEST(test_queue_delivers_the_other_messages_and_keeps_the_unreadable_ones)
 {
     bool received[OFFSETS_MAX];
-    (void)state;
     for (int64_t offset = 4; offset <= 12; offset += 8) { /* Open messages, and the backlog. */
         write_jobs("max-attempts=3");
         const uint64_t index = index_of(offset);
@@ -239,22 +239,20 @@ static bool check_queue_at_hole(const char *settings)
     return status != 0;
 }
 
-static void test_queue_with_any_setting_passes_a_hole_or_reports_it(void **state)
+TEST(test_queue_with_any_setting_passes_a_hole_or_reports_it)
 {
     const struct queue_setting_key *key;
     char settings[64];
     unsigned waiting = 0;
-    (void)state;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
         if (format_sample(key, settings, sizeof settings))
             waiting += check_queue_at_hole(settings);
     assert_true(waiting >= 4); /* Priorities, order by key, a filter and a delay. */
 }
 
-static void test_consumer_keeps_its_other_partition_until_that_is_idle(void **state)
+TEST(test_consumer_keeps_its_other_partition_until_that_is_idle)
 {
     unsigned expected = 0;
-    (void)state;
     open_cluster(1, "");
     declare_queue("partitions=2 priorities=3");
     for (unsigned i = 0; i < MESSAGES; i++) {
@@ -282,16 +280,4 @@ static void test_consumer_keeps_its_other_partition_until_that_is_idle(void **st
     assert_true(receiver->end_status == 0 && receiver->count == expected);
     AWAIT(receiver->end_status == ERR_CORRUPT);
     router_fixture_close(&f);
-}
-
-int main(int argc, char **argv)
-{
-    cmocka_set_test_filter(argc > 1 ? argv[1] : NULL);
-    const struct CMUnitTest tests[] = {
-        TEST(test_queue_with_any_setting_passes_a_hole_or_reports_it),
-        TEST(test_consumer_keeps_its_other_partition_until_that_is_idle),
-        TEST(test_giving_up_any_entries_of_a_queue_removes_no_other_message),
-        TEST(test_queue_delivers_the_other_messages_and_keeps_the_unreadable_ones),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

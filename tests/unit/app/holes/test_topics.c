@@ -78,10 +78,11 @@ static void write_ten_batches(unsigned nodes, const char *settings, bool written
     list_entries();
 }
 
-static void test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch(void **state)
+TEST_FIXTURE(NULL, print_last_scenario);
+
+TEST(test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch)
 {
     bool written[OFFSETS_MAX], received[OFFSETS_MAX];
-    (void)state;
     for (unsigned nodes = 1; nodes <= LOCAL_NODES_MAX; nodes += 2) {
         for (enum finding finding = 0; finding < FINDINGS; finding++) {
             write_ten_batches(nodes, "", written);
@@ -110,10 +111,9 @@ static void test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch(vo
     }
 }
 
-static void test_hole_that_heals_withdraws_its_loss(void **state)
+TEST(test_hole_that_heals_withdraws_its_loss)
 {
     bool written[OFFSETS_MAX], received[OFFSETS_MAX];
-    (void)state;
     write_ten_batches(1, "", written);
     const uint64_t index = index_of(8);
     corrupt(index, index + 1, APPLIED);
@@ -125,10 +125,9 @@ static void test_hole_that_heals_withdraws_its_loss(void **state)
     router_fixture_close(&f);
 }
 
-static void test_scrubber_continues_after_a_hole(void **state)
+TEST(test_scrubber_continues_after_a_hole)
 {
     bool written[OFFSETS_MAX];
-    (void)state;
     write_ten_batches(1, "", written);
     corrupt(index_of(8), index_of(8) + 1, APPLIED);
     await_loss(index_of(8), index_of(8) + 1);
@@ -150,10 +149,9 @@ static int16_t fetch_as_kafka_client(unsigned node, int offset)
     return error;
 }
 
-static void test_kafka_fetch_at_a_hole_gets_an_error_that_clients_report(void **state)
+TEST(test_kafka_fetch_at_a_hole_gets_an_error_that_clients_report)
 {
     bool written[OFFSETS_MAX];
-    (void)state;
     write_ten_batches(1, "", written);
     corrupt(index_of(8), index_of(8) + 1, APPLIED);
     await_loss(index_of(8), index_of(8) + 1);
@@ -191,12 +189,11 @@ static void write_keys(void)
     list_entries();
 }
 
-static void test_lost_tombstone_is_announced_and_compaction_continues(void **state)
+TEST(test_lost_tombstone_is_announced_and_compaction_continues)
 {
     enum { TOMBSTONE = 2, END = 5 };
     static const bool expected[OFFSETS_MAX] = {true, true, false, true, true};
     bool received[OFFSETS_MAX];
-    (void)state;
     for (enum finding finding = 0; finding < FINDINGS; finding++) {
         write_keys();
         const uint64_t index = index_of(TOMBSTONE);
@@ -232,10 +229,9 @@ static int get_from_stream(int64_t offset)
     return await_call(cluster, &outcome);
 }
 
-static void test_stream_fails_at_a_hole_and_counts_without_it_afterwards(void **state)
+TEST(test_stream_fails_at_a_hole_and_counts_without_it_afterwards)
 {
     bool written[OFFSETS_MAX];
-    (void)state;
     write_ten_batches(1, "'retention.messages': '1000'", written);
     corrupt(index_of(8), index_of(8) + 1, APPLIED);
     await_loss(index_of(8), index_of(8) + 1);
@@ -247,11 +243,10 @@ static void test_stream_fails_at_a_hole_and_counts_without_it_afterwards(void **
     router_fixture_close(&f);
 }
 
-static void test_read_at_a_hole_that_waits_for_a_peer_gets_a_retriable_error(void **state)
+TEST(test_read_at_a_hole_that_waits_for_a_peer_gets_a_retriable_error)
 {
     enum { ABSENT = 2 };
     bool written[OFFSETS_MAX], received[OFFSETS_MAX];
-    (void)state;
     write_ten_batches(3, "", written);
     stop_and_corrupt(ABSENT, index_of(8), index_of(8) + 1, APPLIED);
     for (unsigned i = 0; i < ABSENT; i++)
@@ -304,10 +299,9 @@ static void write_transactions(bool commits[OFFSETS_MAX])
     list_entries();
 }
 
-static void test_giving_up_any_batches_exposes_no_aborted_record_and_hides_no_other(void **state)
+TEST(test_giving_up_any_batches_exposes_no_aborted_record_and_hides_no_other)
 {
     bool commits[OFFSETS_MAX], received[OFFSETS_MAX];
-    (void)state;
     for (int64_t offset = 0; offset < 22; offset++) {
         for (unsigned variant = 0; variant < 2 * FINDINGS; variant++) {
             const int64_t end_offset = offset + (variant < FINDINGS ? 1 : 3);
@@ -326,11 +320,10 @@ static void test_giving_up_any_batches_exposes_no_aborted_record_and_hides_no_ot
     }
 }
 
-static void test_operator_chooses_the_outcome_of_a_lost_marker(void **state)
+TEST(test_operator_chooses_the_outcome_of_a_lost_marker)
 {
     enum { MARKER = 3 }; /* It commits the offsets 0 and 2. */
     bool commits[OFFSETS_MAX], received[OFFSETS_MAX];
-    (void)state;
     write_transactions(commits);
     corrupt(index_of(MARKER), index_of(MARKER) + 1, UNAPPLIED);
     await_loss(index_of(MARKER), index_of(MARKER) + 1);
@@ -388,9 +381,8 @@ static int64_t use_group(const char *topic, int offset)
     return committed;
 }
 
-static void test_lost_commit_only_sets_its_offset_back(void **state)
+TEST(test_lost_commit_only_sets_its_offset_back)
 {
-    (void)state;
     for (enum finding finding = 0; finding < FINDINGS; finding++) {
         struct kafka_client c;
         open_cluster(1, "");
@@ -412,11 +404,10 @@ static void test_lost_commit_only_sets_its_offset_back(void **state)
     }
 }
 
-static void test_transactions_continue_after_any_entry_of_their_coordinator_is_lost(void **state)
+TEST(test_transactions_continue_after_any_entry_of_their_coordinator_is_lost)
 {
     static struct test_producer producer;
     bool received[OFFSETS_MAX];
-    (void)state;
     for (enum finding finding = 0; finding < FINDINGS; finding++) {
         end_index = ENTRIES_MAX;
         for (uint64_t index = FIRST_OWN_INDEX; index + 1 < end_index; index++) {
@@ -442,23 +433,4 @@ static void test_transactions_continue_after_any_entry_of_their_coordinator_is_l
             router_fixture_close(&f);
         }
     }
-}
-
-int main(int argc, char **argv)
-{
-    cmocka_set_test_filter(argc > 1 ? argv[1] : NULL);
-    const struct CMUnitTest tests[] = {
-        TEST(test_hole_stays_an_error_until_it_is_accepted_and_costs_one_batch),
-        TEST(test_hole_that_heals_withdraws_its_loss),
-        TEST(test_scrubber_continues_after_a_hole),
-        TEST(test_kafka_fetch_at_a_hole_gets_an_error_that_clients_report),
-        TEST(test_lost_tombstone_is_announced_and_compaction_continues),
-        TEST(test_read_at_a_hole_that_waits_for_a_peer_gets_a_retriable_error),
-        TEST(test_lost_commit_only_sets_its_offset_back),
-        TEST(test_transactions_continue_after_any_entry_of_their_coordinator_is_lost),
-        TEST(test_stream_fails_at_a_hole_and_counts_without_it_afterwards),
-        TEST(test_giving_up_any_batches_exposes_no_aborted_record_and_hides_no_other),
-        TEST(test_operator_chooses_the_outcome_of_a_lost_marker),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -116,9 +116,8 @@ void open_topic(uint64_t seed, const char *settings)
     open_topic_with_replicas(seed, NODES, settings);
 }
 
-int close_cluster(void **state)
+int close_cluster(void **)
 {
-    (void)state;
     json_decref(result);
     result = NULL;
     local_nodes_close(&cluster);

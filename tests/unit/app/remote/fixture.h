@@ -10,11 +10,9 @@
 #include "proto/util/units.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = 3,

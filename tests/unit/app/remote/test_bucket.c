@@ -15,14 +15,15 @@
 
 enum { SWEPT_MS = 2 * ARCHIVE_WINDOW_MS, NOTICED_MS = 7000 };
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     write_batches(150);
     settle();
     return 0;
 }
+
+TEST_FIXTURE(set_up, close_cluster);
 
 static struct service *service(unsigned node)
 {
@@ -109,9 +110,8 @@ static struct verify_report verify(void)
 
 /* ---- the sweep and the verification ---- */
 
-static void test_idle_cluster_frees_deleted_topic_after_window(void **state)
+TEST(test_idle_cluster_frees_deleted_topic_after_window)
 {
-    (void)state;
     unsigned objects = remote_objects();
     run(SWEPT_MS);
     assert_int_equal(status()->remote_bytes, partition_remote_bytes(leading()));
@@ -146,9 +146,8 @@ static void set_latency(uint64_t ms)
                                                              .latency_max_ns = ms * NS_PER_MS});
 }
 
-static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
+TEST(test_idle_cluster_frees_orphan_that_arrives_late)
 {
-    (void)state;
     run(2 * SWEPT_MS);
     unsigned objects = remote_objects();
     put_orphan(group_id, 1);
@@ -157,9 +156,8 @@ static void test_idle_cluster_frees_orphan_that_arrives_late(void **state)
     assert_history(0);
 }
 
-static void test_upload_that_is_never_repeated_is_freed(void **state)
+TEST(test_upload_that_is_never_repeated_is_freed)
 {
-    (void)state;
     unsigned objects = remote_objects();
     uint64_t term = partition_leader_term(leading());
     ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
@@ -179,10 +177,9 @@ static void test_upload_that_is_never_repeated_is_freed(void **state)
 }
 
 /* A recovery may take that partition back to an earlier term, whose new objects would look like garbage. */
-static void test_sweep_stops_when_a_partition_loses_its_majority(void **state)
+TEST(test_sweep_stops_when_a_partition_loses_its_majority)
 {
     enum { ORPHANS = 150 };
-    (void)state;
     unsigned node = cluster_controller(cluster.nodes[0]->cluster) % NODES; /* The one after it. */
     CALL("createTopic", "{'name': 'single', 'assignment': [{'replicas': [%u]}]}", node + 1);
     run(SWEPT_MS);
@@ -208,9 +205,8 @@ static void test_sweep_stops_when_a_partition_loses_its_majority(void **state)
     WAIT_UNTIL(remote_objects() == objects);
 }
 
-static void test_sweeps_during_a_copy_keep_its_objects(void **state)
+TEST(test_sweeps_during_a_copy_keep_its_objects)
 {
-    (void)state;
     write_batches(300);
     settle();
     set_latency(100);
@@ -236,9 +232,8 @@ static void test_sweeps_during_a_copy_keep_its_objects(void **state)
 
 /* ---- the reports ---- */
 
-static void test_catalog_follows_remote_log_across_outages_and_restarts(void **state)
+TEST(test_catalog_follows_remote_log_across_outages_and_restarts)
 {
-    (void)state;
     for (unsigned round = 0; round < 4; round++) {
         if (round % 2 == 0)
             call("restartBackup", "{}");
@@ -270,10 +265,9 @@ static int read_first_record(void)
     return error;
 }
 
-static void test_corrupt_object_is_a_problem_until_it_is_repaired(void **state)
+TEST(test_corrupt_object_is_a_problem_until_it_is_repaired)
 {
     struct listing l = {0};
-    (void)state;
     sim_bucket_each(bucket, add_name, &l);
     assert_true(sim_bucket_corrupt(bucket, l.names[0], 100));
     assert_string_equal(problem_of(leader(), "remote_object_damaged"), "");
@@ -286,10 +280,9 @@ static void test_corrupt_object_is_a_problem_until_it_is_repaired(void **state)
     WAIT_UNTIL(damage_of(leader())[0] == '\0');
 }
 
-static void test_every_restore_point_stays_intact_during_retention_and_failovers(void **state)
+TEST(test_every_restore_point_stays_intact_during_retention_and_failovers)
 {
     struct listing before = {0};
-    (void)state;
     sim_bucket_each(bucket, add_name, &before);
     ALTER("'retention.bytes': '40000'");
     for (unsigned round = 0; round < 6; round++) {
@@ -308,10 +301,9 @@ static void test_every_restore_point_stays_intact_during_retention_and_failovers
     assert_false(sim_bucket_lose(bucket, before.names[0]));
 }
 
-static void test_verification_reads_each_object_once_and_names_damage(void **state)
+TEST(test_verification_reads_each_object_once_and_names_damage)
 {
     struct listing l = {0};
-    (void)state;
     sim_bucket_each(bucket, add_name, &l);
     assert_in_range(l.count, 13, 100); /* It has a page of pages. */
     for (unsigned i = 0; i < l.count; i++) {
@@ -350,9 +342,8 @@ static void assert_awaits_accepted_loss(void)
     client_close(&c);
 }
 
-static void test_restart_before_the_loss_is_noticed_begins_no_archive(void **state)
+TEST(test_restart_before_the_loss_is_noticed_begins_no_archive)
 {
-    (void)state;
     call("restartBackup", ACCEPTED); /* This must not cover a later loss. */
     run(NOTICED_MS);
     set_bucket_down(true);
@@ -366,10 +357,9 @@ static void test_restart_before_the_loss_is_noticed_begins_no_archive(void **sta
     WAIT_UNTIL(backup_is_current(service(0)->backup) && !has_location());
 }
 
-static void test_accepted_loss_is_a_problem_until_no_log_needs_the_objects(void **state)
+TEST(test_accepted_loss_is_a_problem_until_no_log_needs_the_objects)
 {
     struct listing l = {0};
-    (void)state;
     sim_bucket_each(bucket, add_name, &l);
     assert_true(sim_bucket_lose(bucket, l.names[l.count / 2]));
     lose_cuts();
@@ -389,9 +379,8 @@ static void test_accepted_loss_is_a_problem_until_no_log_needs_the_objects(void 
     assert_true(has_location());
 }
 
-static void test_lost_cuts_stop_uploads_and_restart_keeps_objects(void **state)
+TEST(test_lost_cuts_stop_uploads_and_restart_keeps_objects)
 {
-    (void)state;
     unsigned objects = remote_objects();
     lose_cuts();
     run(NOTICED_MS);
@@ -448,9 +437,8 @@ static void add_region(struct archive_config *c)
     strcat(c->url, "&region=other");
 }
 
-static void test_start_needs_same_archive_until_remote_storage_is_off(void **state)
+TEST(test_start_needs_same_archive_until_remote_storage_is_off)
 {
-    (void)state;
     local_nodes_stop_node(&cluster, 1, true);
     assert_contains(try_start(remove_archive), "the setting archive is missing");
     assert_contains(try_start(change_prefix), "the remote records are in s3://backups/");
@@ -467,9 +455,8 @@ static void test_start_needs_same_archive_until_remote_storage_is_off(void **sta
     assert_string_equal(try_start(decline_encryption), "");
 }
 
-static void test_lost_bucket_is_released_by_deletion_and_restart(void **state)
+TEST(test_lost_bucket_is_released_by_deletion_and_restart)
 {
-    (void)state;
     set_bucket_down(true);
     call("restartBackup", "{}");
     run(8 * BUCKET_PATIENCE_MS);
@@ -494,9 +481,8 @@ static void start_watched(unsigned node, bool wipes)
     node_on_fatal(cluster.nodes[node], note_fatal, NULL);
 }
 
-static void test_wiped_node_with_another_prefix_stops_and_does_not_start_again(void **state)
+TEST(test_wiped_node_with_another_prefix_stops_and_does_not_start_again)
 {
-    (void)state;
     crash(1);
     change_prefix(&cluster.configs[1].archive);
     start_watched(1, true);
@@ -510,9 +496,8 @@ static void test_wiped_node_with_another_prefix_stops_and_does_not_start_again(v
     assert_string_equal(try_start(add_region), "");
 }
 
-static void test_node_that_missed_the_end_of_remote_storage_does_not_stop(void **state)
+TEST(test_node_that_missed_the_end_of_remote_storage_does_not_stop)
 {
-    (void)state;
     crash(1);
     call("deleteTopic", "{'topic': 't'}");
     WAIT_UNTIL(!has_location());
@@ -530,9 +515,8 @@ static void add_prefix(struct archive_config *c)
     *query = 'x';
 }
 
-static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing(void **state)
+TEST_WITH(test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing, NULL, close_cluster)
 {
-    (void)state;
     open_topic(unit_seed(), "'retention.ms': '-1'");
     unsigned node = 0;
     while (node == leader() || service(node)->backup->coordinator != NULL)
@@ -556,14 +540,13 @@ static void test_running_node_with_another_prefix_reports_the_cause_and_evicts_n
     assert_string_equal(fatal_message, "");
 }
 
-static void test_conflict_stops_uploads_and_sweep(void **state)
+TEST(test_conflict_stops_uploads_and_sweep)
 {
     char name[BUCKET_NAME_SIZE];
     int error = PENDING;
     struct bucket_req req = {.data = &error};
     struct catalog empty;
     Flotilla__Archive__Header foreign = FLOTILLA__ARCHIVE__HEADER__INIT;
-    (void)state;
     catalog_init(&empty);
     foreign.format = ARCHIVE_FORMAT;
     foreign.owner = 1;
@@ -587,9 +570,8 @@ static void use_no_archive(struct node_config *config)
 }
 
 /* The topic has the setting, but no controller has recorded a Location. */
-static void test_full_disk_without_archive_is_freed_by_retention(void **state)
+TEST_WITH(test_full_disk_without_archive_is_freed_by_retention, NULL, close_cluster)
 {
-    (void)state;
     adjust_config = use_no_archive;
     open_topic(unit_seed(), "'segment.ms': '1000'");
     for (unsigned node = 0; node < NODES; node++)
@@ -613,9 +595,8 @@ static void use_two_cores(struct node_config *config)
     config->cores = 2;
 }
 
-static void test_every_core_may_upload(void **state)
+TEST_WITH(test_every_core_may_upload, NULL, close_cluster)
 {
-    (void)state;
     adjust_config = use_two_cores;
     open_topic(unit_seed(), TIERED);
     local_nodes_await_cores(&cluster);
@@ -626,34 +607,4 @@ static void test_every_core_may_upload(void **state)
         assert_false(
             location_file_is_readable(core->env, core->config.data_dir, &(struct location_access){0}, NULL));
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_idle_cluster_frees_deleted_topic_after_window),
-        TEST(test_idle_cluster_frees_orphan_that_arrives_late),
-        TEST(test_upload_that_is_never_repeated_is_freed),
-        TEST(test_sweep_stops_when_a_partition_loses_its_majority),
-        TEST(test_sweeps_during_a_copy_keep_its_objects),
-        TEST(test_catalog_follows_remote_log_across_outages_and_restarts),
-        TEST(test_corrupt_object_is_a_problem_until_it_is_repaired),
-        TEST(test_every_restore_point_stays_intact_during_retention_and_failovers),
-        TEST(test_verification_reads_each_object_once_and_names_damage),
-        TEST(test_restart_before_the_loss_is_noticed_begins_no_archive),
-        TEST(test_accepted_loss_is_a_problem_until_no_log_needs_the_objects),
-        TEST(test_lost_cuts_stop_uploads_and_restart_keeps_objects),
-        TEST(test_start_needs_same_archive_until_remote_storage_is_off),
-        TEST(test_lost_bucket_is_released_by_deletion_and_restart),
-        TEST(test_wiped_node_with_another_prefix_stops_and_does_not_start_again),
-        TEST(test_node_that_missed_the_end_of_remote_storage_does_not_stop),
-        cmocka_unit_test_teardown(test_running_node_with_another_prefix_reports_the_cause_and_evicts_nothing,
-                                  close_cluster),
-        TEST(test_conflict_stops_uploads_and_sweep),
-        cmocka_unit_test_teardown(test_full_disk_without_archive_is_freed_by_retention, close_cluster),
-        cmocka_unit_test_teardown(test_every_core_may_upload, close_cluster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

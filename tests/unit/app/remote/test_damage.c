@@ -66,6 +66,8 @@ static int tear_down(void **state)
     return close_cluster(state);
 }
 
+TEST_FIXTURE(NULL, tear_down);
+
 static void restart_all(void)
 {
     for (unsigned node = 0; node < NODES; node++)
@@ -105,9 +107,8 @@ static void assert_state(const char *state)
     assert_string_equal(json_string_value(json_object_get(result, "state")), state);
 }
 
-static void test_lost_object_is_found_and_replaced_without_command(void **state)
+TEST(test_lost_object_is_found_and_replaced_without_command)
 {
-    (void)state;
     start(NULL, "", 20);
     run(2 * ARCHIVE_WINDOW_MS);
     assert_true(sim_bucket_lose(bucket, archive_object_name(load_newest()->extents, name)));
@@ -121,9 +122,8 @@ static void test_lost_object_is_found_and_replaced_without_command(void **state)
     assert_int_equal(assert_newest_is_intact(), 0);
 }
 
-static void test_damage_that_follower_finds_outlives_restarts_until_object_is_back(void **state)
+TEST(test_damage_that_follower_finds_outlives_restarts_until_object_is_back)
 {
-    (void)state;
     start(keep_history, "", 20);
     assert_true(sim_bucket_corrupt(bucket, archive_object_name(load_newest()->extents, name), 100));
     verify_on_follower();
@@ -136,9 +136,8 @@ static void test_damage_that_follower_finds_outlives_restarts_until_object_is_ba
     WAIT_UNTIL(damage().count == 0);
 }
 
-static void test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one(void **state)
+TEST(test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one)
 {
-    (void)state;
     start(NULL, TIERED, 150);
     const struct remote_log *log = &load_newest()->remote;
     assert_false(remote_log_is_empty(log));
@@ -158,9 +157,8 @@ static void test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one(void
     }
 }
 
-static void test_damaged_cuts_are_replaced_by_full_one(void **state)
+TEST(test_damaged_cuts_are_replaced_by_full_one)
 {
-    (void)state;
     start(keep_history, "", 20);
     for (unsigned count = 1; count <= 2; count++) {
         load_newest();
@@ -173,9 +171,8 @@ static void test_damaged_cuts_are_replaced_by_full_one(void **state)
     }
 }
 
-static void test_corrupt_newest_cut_is_replaced_without_pass(void **state)
+TEST(test_corrupt_newest_cut_is_replaced_without_pass)
 {
-    (void)state;
     start(keep_history, "", 20);
     load_newest();
     assert_true(sim_bucket_corrupt(bucket, archive_cut_name(catalog.header->number, name), 100));
@@ -218,9 +215,8 @@ static void lose_if_old(void *folder, const char *object, const void *bytes, siz
         lose_if_in(folder, object, bytes, size);
 }
 
-static void test_many_lost_old_objects_neither_block_nor_hide_needed_one(void **state)
+TEST(test_many_lost_old_objects_neither_block_nor_hide_needed_one)
 {
-    (void)state;
     start(keep_history, "", 1);
     for (unsigned i = 0; i < 2 * DAMAGE_LISTED_MAX; i++) {
         write_batches(1);
@@ -248,9 +244,8 @@ static void test_many_lost_old_objects_neither_block_nor_hide_needed_one(void **
     assert_newest_is_intact();
 }
 
-static void test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired(void **state)
+TEST(test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired)
 {
-    (void)state;
     start(keep_history, "", 1);
     for (unsigned i = 0; i < DAMAGE_LISTED_MAX + 8; i++) {
         CALL("createTopic", "{'name': 'idle%u', 'partitions': 1, 'replicas': 1}", i);
@@ -271,9 +266,8 @@ static void test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired(void
     assert_state("current");
 }
 
-static void test_node_with_incomplete_bucket_causes_no_alarm(void **state)
+TEST(test_node_with_incomplete_bucket_causes_no_alarm)
 {
-    (void)state;
     start(keep_history, "", 20);
     unsigned node = cluster_controller(service(0)->cluster) % NODES;
     struct sim_bucket *other = sim_bucket_clone(bucket);
@@ -288,10 +282,9 @@ static void test_node_with_incomplete_bucket_causes_no_alarm(void **state)
     sim_bucket_destroy(other);
 }
 
-static void test_slow_pass_ends_although_no_controller_lasts(void **state)
+TEST(test_slow_pass_ends_although_no_controller_lasts)
 {
     enum { LIFETIME_MS = 15000 };
-    (void)state;
     start(verify_slowly, TIERED, 150);
     settle();
     int64_t began_ms = cluster_time_ms(service(0)->cluster);
@@ -305,9 +298,8 @@ static void test_slow_pass_ends_although_no_controller_lasts(void **state)
     assert_true(backup_status(service(0)->backup)->verified_ms - began_ms > 1000 * remote_objects());
 }
 
-static void test_remote_chunk_is_rebuilt_while_its_records_are_local(void **state)
+TEST(test_remote_chunk_is_rebuilt_while_its_records_are_local)
 {
-    (void)state;
     start(keep_history, TIERED, 50);
     for (unsigned repairs = 0, i = 0; repairs < 3; i++) {
         assert_true(i < 30);
@@ -330,10 +322,9 @@ static void test_remote_chunk_is_rebuilt_while_its_records_are_local(void **stat
     assert_history(0);
 }
 
-static void test_pages_of_all_levels_are_rebuilt_from_their_children(void **state)
+TEST(test_pages_of_all_levels_are_rebuilt_from_their_children)
 {
     unsigned levels = 0;
-    (void)state;
     start(keep_history, TIERED, 100);
     for (unsigned attempts = 0; !(levels & 1u << (REMOTE_CHUNK + 1)) || levels < 1u << (REMOTE_CHUNK + 2);
          attempts++) {
@@ -356,10 +347,9 @@ static void test_pages_of_all_levels_are_rebuilt_from_their_children(void **stat
     assert_history(0);
 }
 
-static void test_page_with_damaged_child_stays_listed_until_that_is_back(void **state)
+TEST(test_page_with_damaged_child_stays_listed_until_that_is_back)
 {
     char child[BUCKET_NAME_SIZE];
-    (void)state;
     start(keep_history, TIERED, 1);
     while (partition_remote(leading()).log->count == 0) {
         write_batches(1);
@@ -390,9 +380,8 @@ static void test_page_with_damaged_child_stays_listed_until_that_is_back(void **
     assert_history(0);
 }
 
-static void test_lost_remote_records_are_reported_until_they_are_trimmed(void **state)
+TEST(test_lost_remote_records_are_reported_until_they_are_trimmed)
 {
-    (void)state;
     start(NULL, TIERED, 150);
     settle();
     lose_each(lose_if_in, REMOTE_FOLDER);
@@ -401,26 +390,4 @@ static void test_lost_remote_records_are_reported_until_they_are_trimmed(void **
     assert_state("damaged");
     ALTER("'retention.ms': '1000'");
     WAIT_UNTIL(damage().count == 0);
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_lost_object_is_found_and_replaced_without_command),
-        TEST(test_damage_that_follower_finds_outlives_restarts_until_object_is_back),
-        TEST(test_chunk_of_a_deleted_remote_log_is_no_damage_to_the_next_one),
-        TEST(test_damaged_cuts_are_replaced_by_full_one),
-        TEST(test_corrupt_newest_cut_is_replaced_without_pass),
-        TEST(test_many_lost_old_objects_neither_block_nor_hide_needed_one),
-        TEST(test_loss_of_all_data_objects_becomes_one_entry_and_is_repaired),
-        TEST(test_node_with_incomplete_bucket_causes_no_alarm),
-        TEST(test_slow_pass_ends_although_no_controller_lasts),
-        TEST(test_remote_chunk_is_rebuilt_while_its_records_are_local),
-        TEST(test_pages_of_all_levels_are_rebuilt_from_their_children),
-        TEST(test_page_with_damaged_child_stays_listed_until_that_is_back),
-        TEST(test_lost_remote_records_are_reported_until_they_are_trimmed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

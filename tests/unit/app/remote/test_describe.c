@@ -13,9 +13,10 @@ static int64_t figure(const char *list, const char *name)
     return value != NULL ? json_integer_value(value) : -1;
 }
 
-static void test_figures_follow_uploads_and_outage(void **state)
+TEST_FIXTURE(NULL, close_cluster);
+
+TEST(test_figures_follow_uploads_and_outage)
 {
-    (void)state;
     open_topic(1, "");
     write_batches(200);
     CALL("getTopic", "{'topic': 't', 'figures': true}");
@@ -40,12 +41,4 @@ static void test_figures_follow_uploads_and_outage(void **state)
     run(2 * RETENTION_CHECK_MS);
     CALL("listOffsets", "{'topic': 't'}");
     assert_true(figure("items", "upload_backlog_bytes") > 100 * BATCH_RECORDS * VALUE_SIZE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_figures_follow_uploads_and_outage, close_cluster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -27,23 +27,14 @@ static void check_follower_recovers(unsigned missed_batches)
     assert_history(0);
 }
 
-static void test_full_follower_behind_the_local_start_recovers(void **state)
+TEST_FIXTURE(NULL, close_cluster);
+
+TEST(test_full_follower_behind_the_local_start_recovers)
 {
-    (void)state;
     check_follower_recovers(900);
 }
 
-static void test_full_follower_within_local_retention_recovers(void **state)
+TEST(test_full_follower_within_local_retention_recovers)
 {
-    (void)state;
     check_follower_recovers(300);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_full_follower_behind_the_local_start_recovers, close_cluster),
-        cmocka_unit_test_teardown(test_full_follower_within_local_retention_recovers, close_cluster),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

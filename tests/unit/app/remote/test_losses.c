@@ -146,18 +146,18 @@ static int64_t consume(void)
 
 /* ---- tests ---- */
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     push_out();
     run(4 * ARCHIVE_INTERVAL_MS);
     return 0;
 }
 
-static void test_damaged_chunk_is_a_loss_until_it_is_back(void **state)
+TEST_FIXTURE(set_up, close_cluster);
+
+TEST(test_damaged_chunk_is_a_loss_until_it_is_back)
 {
-    (void)state;
     lose_chunk();
     const unsigned id = (unsigned)open_loss()->id;
     assert_true(open_loss()->first_offset == lost.first && open_loss()->end_offset == lost.end);
@@ -176,9 +176,8 @@ static void test_damaged_chunk_is_a_loss_until_it_is_back(void **state)
     assert_int_equal(consume(), leading()->high_watermark);
 }
 
-static void test_accepted_chunk_is_passed_by_consumers_and_never_reported_again(void **state)
+TEST(test_accepted_chunk_is_passed_by_consumers_and_never_reported_again)
 {
-    (void)state;
     lose_chunk();
     accept_loss();
     for (unsigned pass = 0; pass < 2; pass++) {
@@ -189,9 +188,8 @@ static void test_accepted_chunk_is_passed_by_consumers_and_never_reported_again(
     }
 }
 
-static void test_accepted_chunk_is_passed_by_a_waiting_queue(void **state)
+TEST(test_accepted_chunk_is_passed_by_a_waiting_queue)
 {
-    (void)state;
     lose_chunk();
     restart_all(); /* That empties the caches. */
     CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest', 'lease': '1h'}}");
@@ -210,9 +208,8 @@ static void test_accepted_chunk_is_passed_by_a_waiting_queue(void **state)
     assert_int_equal(json_integer_value(json_object_get(result, "ready")), 0);
 }
 
-static void test_vanished_archive_is_a_loss_until_it_is_back(void **state)
+TEST(test_vanished_archive_is_a_loss_until_it_is_back)
 {
-    (void)state;
     struct sim_bucket *copy = empty_bucket();
     WAIT_UNTIL(open_loss() != NULL);
     const unsigned id = (unsigned)open_loss()->id;
@@ -234,9 +231,8 @@ static void test_vanished_archive_is_a_loss_until_it_is_back(void **state)
     sim_bucket_destroy(emptied);
 }
 
-static void test_one_acceptance_of_vanished_archive_frees_readers_and_keeps_local_records(void **state)
+TEST(test_one_acceptance_of_vanished_archive_frees_readers_and_keeps_local_records)
 {
-    (void)state;
     const int64_t local = leading()->high_watermark - partition_local_start_offset(leading());
     sim_bucket_destroy(empty_bucket());
     WAIT_UNTIL(open_loss() != NULL);
@@ -261,18 +257,4 @@ static void test_one_acceptance_of_vanished_archive_frees_readers_and_keeps_loca
     run(NOTICED_MS);
     assert_int_equal(consume(), partition_count_offsets(leading(), 0, leading()->high_watermark));
     assert_healthy();
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_damaged_chunk_is_a_loss_until_it_is_back),
-        TEST(test_accepted_chunk_is_passed_by_consumers_and_never_reported_again),
-        TEST(test_accepted_chunk_is_passed_by_a_waiting_queue),
-        TEST(test_vanished_archive_is_a_loss_until_it_is_back),
-        TEST(test_one_acceptance_of_vanished_archive_frees_readers_and_keeps_local_records),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

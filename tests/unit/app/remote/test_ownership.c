@@ -110,10 +110,9 @@ static void assert_deletes_nothing(void)
     assert_int_equal(sim_bucket_counts(bucket).archive_deletes, deletes);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static const char *const names[NODES] = {"shelf1", "shelf2", "shelf3"};
-    (void)state;
     open_topic(unit_seed(), TIERED);
     add_history();
     for (unsigned node = 0; node < NODES; node++) {
@@ -124,6 +123,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, close_cluster);
+
 /* Lets the original write, and then runs the copy. */
 static void run_outdated_copy(void)
 {
@@ -132,9 +133,8 @@ static void run_outdated_copy(void)
     assert_true(backup_has_conflict(backup()));
 }
 
-static void test_outdated_copy_stays_in_conflict_however_often_it_restarts(void **state)
+TEST(test_outdated_copy_stays_in_conflict_however_often_it_restarts)
 {
-    (void)state;
     run_outdated_copy();
     assert_int_equal(known_loss_by_id(metadata(), 1)->effects & LOSS_HAS_FORKED, 0);
     for (unsigned i = 0; i < 3; i++)
@@ -154,9 +154,8 @@ static void test_outdated_copy_stays_in_conflict_however_often_it_restarts(void 
     assert_history(0);
 }
 
-static void test_copy_that_writes_first_keeps_records_of_original(void **state)
+TEST(test_copy_that_writes_first_keeps_records_of_original)
 {
-    (void)state;
     switch_clusters();
     assert_is_owner();
     switch_clusters();
@@ -172,11 +171,10 @@ static void test_copy_that_writes_first_keeps_records_of_original(void **state)
     assert_true(backup_has_conflict(backup()));
 }
 
-static void test_conflict_outlasts_outage_and_loss_of_rivals_cuts(void **state)
+TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts)
 {
     char name[BUCKET_NAME_SIZE];
     uint64_t common = backup_status(backup())->anchor_cut;
-    (void)state;
     run_outdated_copy();
     set_bucket_down(true);
     restart_all(false);
@@ -189,9 +187,8 @@ static void test_conflict_outlasts_outage_and_loss_of_rivals_cuts(void **state)
     assert_null(sim_bucket_find(bucket, archive_cut_name(common + 1, name)));
 }
 
-static void test_takeover_deletes_nothing_until_release(void **state)
+TEST(test_takeover_deletes_nothing_until_release)
 {
-    (void)state;
     run_outdated_copy();
     take_over();
     assert_is_owner();
@@ -201,11 +198,10 @@ static void test_takeover_deletes_nothing_until_release(void **state)
     WAIT_UNTIL(remote_objects() == 0);
 }
 
-static void test_no_node_can_delete_the_claim_or_a_cut_before_the_release(void **state)
+TEST(test_no_node_can_delete_the_claim_or_a_cut_before_the_release)
 {
     char cut[BUCKET_NAME_SIZE];
     const char *const names[] = {ARCHIVE_CLAIM, ARCHIVE_FORMER_CLAIM, archive_cut_name(1, cut), "spare/x"};
-    (void)state;
     run_outdated_copy();
     take_over();
     assert_is_owner();
@@ -214,9 +210,8 @@ static void test_no_node_can_delete_the_claim_or_a_cut_before_the_release(void *
             assert_non_null(bucket_protection(cluster.nodes[node]->service.bucket, names[i]));
 }
 
-static void test_outdated_copy_reuses_no_offset_of_original(void **state)
+TEST(test_outdated_copy_reuses_no_offset_of_original)
 {
-    (void)state;
     add_history();
     int64_t end = leading()->high_watermark;
     switch_clusters();
@@ -255,16 +250,14 @@ static void start_outdated_copy_with_slow_bucket(void)
     start_all(true);
 }
 
-static void test_outdated_copy_skips_and_never_serves(void **state)
+TEST(test_outdated_copy_skips_and_never_serves)
 {
-    (void)state;
     start_outdated_copy_with_slow_bucket();
     assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, is_stopped_with_floor, NULL));
 }
 
-static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
+TEST(test_outdated_copy_stops_once_its_bucket_returns)
 {
-    (void)state;
     add_history();
     set_bucket_down(true);
     start_all(true);
@@ -285,10 +278,9 @@ static void test_outdated_copy_stops_once_its_bucket_returns(void **state)
     assert_int_equal(json_array_size(json_object_get(result, "records")), 1);
 }
 
-static void test_rollback_counts_the_records_that_only_the_backup_has(void **state)
+TEST(test_rollback_counts_the_records_that_only_the_backup_has)
 {
     char sentence[40];
-    (void)state;
     for (unsigned node = 0; node < NODES; node++)
         cluster.configs[node].archive.window_ms = WAIT_MS;
     restart_all(false);
@@ -317,9 +309,8 @@ static bool has_any_conflict(void *data)
     return false;
 }
 
-static void test_skip_survives_crash_after_conflict_and_needs_no_bucket(void **state)
+TEST(test_skip_survives_crash_after_conflict_and_needs_no_bucket)
 {
-    (void)state;
     start_outdated_copy_with_slow_bucket();
     assert_true(sim_run_until(cluster.sim, WAIT_MS * NS_PER_MS, has_any_conflict, NULL));
     set_bucket_down(true);
@@ -338,9 +329,8 @@ static void move_ports(int distance)
     }
 }
 
-static void test_copy_at_other_place_keeps_records_of_stopped_original(void **state)
+TEST(test_copy_at_other_place_keeps_records_of_stopped_original)
 {
-    (void)state;
     move_ports(1000);
     switch_clusters();
     assert_is_owner();
@@ -350,9 +340,8 @@ static void test_copy_at_other_place_keeps_records_of_stopped_original(void **st
     assert_history(0);
 }
 
-static void test_moved_cluster_needs_one_release(void **state)
+TEST(test_moved_cluster_needs_one_release)
 {
-    (void)state;
     move_ports(1000);
     restart_all(false);
     assert_true(backup_is_claimed(backup()));
@@ -374,9 +363,8 @@ static void upload_after_snapshot(void)
     assert_int_equal(backup_status(backup())->anchor_cut, cut);
 }
 
-static void test_copy_at_same_place_keeps_uploads_of_stopped_original(void **state)
+TEST(test_copy_at_same_place_keeps_uploads_of_stopped_original)
 {
-    (void)state;
     upload_after_snapshot();
     switch_clusters();
     assert_deletes_nothing();
@@ -384,9 +372,8 @@ static void test_copy_at_same_place_keeps_uploads_of_stopped_original(void **sta
     assert_history(0);
 }
 
-static void test_copy_at_other_place_yields_to_uploads_of_original(void **state)
+TEST(test_copy_at_other_place_yields_to_uploads_of_original)
 {
-    (void)state;
     upload_after_snapshot();
     move_ports(1000);
     switch_clusters();
@@ -402,12 +389,11 @@ static void on_put(struct bucket_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_move_after_crash_during_upload_is_no_conflict(void **state)
+TEST(test_move_after_crash_during_upload_is_no_conflict)
 {
     char name[BUCKET_NAME_SIZE];
     int status = PENDING;
     struct bucket_req req = {.data = &status};
-    (void)state;
     run(NOTICED_MS);
     struct remote_object abandoned = {raft_group_term(partition_group(leading())),
                                       partition_remote(leading()).log->sequence + 1, 1};
@@ -420,10 +406,9 @@ static void test_move_after_crash_during_upload_is_no_conflict(void **state)
     assert_true(backup_is_claimed(backup()));
 }
 
-static void test_copy_during_write_of_cut_has_its_records(void **state)
+TEST(test_copy_during_write_of_cut_has_its_records)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     run(NOTICED_MS);
     uint64_t announced = metadata_archive(metadata())->ownership.own_cuts[0];
     archive_cut_name(backup_status(backup())->anchor_cut + 1, name);
@@ -440,18 +425,16 @@ static void test_copy_during_write_of_cut_has_its_records(void **state)
     assert_history(0);
 }
 
-static void test_running_loser_renews_claim(void **state)
+TEST(test_running_loser_renews_claim)
 {
-    (void)state;
     run_outdated_copy();
     assert_true(sim_bucket_lose(bucket, ARCHIVE_CLAIM));
     run(2 * ARCHIVE_INTERVAL_MS);
     assert_non_null(sim_bucket_find(bucket, ARCHIVE_CLAIM));
 }
 
-static void test_copy_of_pending_takeover_cannot_repeat_it(void **state)
+TEST(test_copy_of_pending_takeover_cannot_repeat_it)
 {
-    (void)state;
     run_outdated_copy();
     set_bucket_down(true);
     take_over();
@@ -467,12 +450,11 @@ static void on_changed(struct cluster_op *op)
     *(int *)op->data = op->status;
 }
 
-static void test_command_and_concurrent_change_of_damage_list_both_apply(void **state)
+TEST(test_command_and_concurrent_change_of_damage_list_both_apply)
 {
     int status = PENDING;
     struct cluster_op op = {.data = &status};
     archive_integrity *list;
-    (void)state;
     WAIT_UNTIL((list = damage_edit(backup())) != NULL);
     int64_t verified_ms = ++list->verified_ms;
     damage_commit(backup(), list);
@@ -482,46 +464,16 @@ static void test_command_and_concurrent_change_of_damage_list_both_apply(void **
     assert_int_equal(damage_list(backup())->verified_ms, verified_ms);
 }
 
-static void test_conflict_judged_by_outdated_metadata_is_rejected(void **state)
+TEST(test_conflict_judged_by_outdated_metadata_is_rejected)
 {
     int status = PENDING;
     struct cluster_op op = {.data = &status};
     struct archive_meta outdated = *metadata_archive(metadata());
     uint64_t version = metadata_version(metadata());
-    (void)state;
     add_history();
     assert_int_equal(metadata_version(metadata()), version);
     outdated.ownership.conflict = 1;
     cluster_set_archive(cluster.nodes[0]->cluster, &op, &outdated, on_changed);
     WAIT_UNTIL(status != PENDING);
     assert_int_equal(status, ERR_CONFLICT);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_outdated_copy_stays_in_conflict_however_often_it_restarts),
-        TEST(test_copy_that_writes_first_keeps_records_of_original),
-        TEST(test_conflict_outlasts_outage_and_loss_of_rivals_cuts),
-        TEST(test_takeover_deletes_nothing_until_release),
-        TEST(test_no_node_can_delete_the_claim_or_a_cut_before_the_release),
-        TEST(test_outdated_copy_reuses_no_offset_of_original),
-        TEST(test_outdated_copy_skips_and_never_serves),
-        TEST(test_outdated_copy_stops_once_its_bucket_returns),
-        TEST(test_rollback_counts_the_records_that_only_the_backup_has),
-        TEST(test_skip_survives_crash_after_conflict_and_needs_no_bucket),
-        TEST(test_copy_at_other_place_keeps_records_of_stopped_original),
-        TEST(test_moved_cluster_needs_one_release),
-        TEST(test_copy_at_same_place_keeps_uploads_of_stopped_original),
-        TEST(test_copy_at_other_place_yields_to_uploads_of_original),
-        TEST(test_move_after_crash_during_upload_is_no_conflict),
-        TEST(test_copy_during_write_of_cut_has_its_records),
-        TEST(test_running_loser_renews_claim),
-        TEST(test_copy_of_pending_takeover_cannot_repeat_it),
-        TEST(test_command_and_concurrent_change_of_damage_list_both_apply),
-        TEST(test_conflict_judged_by_outdated_metadata_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

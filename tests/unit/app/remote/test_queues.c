@@ -16,9 +16,10 @@ static int try_receive(void)
     return status;
 }
 
-static void test_queue_that_starts_in_the_past_outlasts_an_outage(void **state)
+TEST_FIXTURE(NULL, close_cluster);
+
+TEST(test_queue_that_starts_in_the_past_outlasts_an_outage)
 {
-    (void)state;
     open_topic(13, TIERED);
     push_out();
     set_bucket_down(true);
@@ -54,10 +55,9 @@ static uint64_t open_half_stalled_queue(uint64_t seed, struct visitor *visitor, 
     return visitor_declare(visitor, "q", "topic=t start=earliest lease=1h");
 }
 
-static void test_receive_during_outage_delivers_from_the_other_partitions(void **state)
+TEST(test_receive_during_outage_delivers_from_the_other_partitions)
 {
     enum { MESSAGES = 20 };
-    (void)state;
     struct visitor visitor;
     open_half_stalled_queue(22, &visitor, MESSAGES);
     uint64_t began_ms = now_ms();
@@ -74,10 +74,9 @@ static void test_receive_during_outage_delivers_from_the_other_partitions(void *
     assert_int_equal(json_integer_value(json_object_get(first_of("messages"), "offset")), 0);
 }
 
-static void test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions(void **state)
+TEST(test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions)
 {
     enum { MESSAGES = 5 };
-    (void)state;
     static struct test_receiver r;
     struct visitor visitor;
     test_consume(&r, &visitor, open_half_stalled_queue(23, &visitor, MESSAGES), 1);
@@ -114,9 +113,8 @@ static void index_without_remote_log(struct test_producer *producer)
         replica(node)->tiering.log = logs[node];
 }
 
-static void test_follower_without_remote_log_keeps_its_deferred_messages(void **state)
+TEST(test_follower_without_remote_log_keeps_its_deferred_messages)
 {
-    (void)state;
     struct test_producer producer;
     open_topic(24, TIERED);
     test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
@@ -160,9 +158,8 @@ static void on_stream_ended(void *data, int status, const char *message)
     fail_msg("%s: %s", error_name(status), message);
 }
 
-static void test_stream_consumer_on_another_node_pauses_during_an_outage(void **state)
+TEST(test_stream_consumer_on_another_node_pauses_during_an_outage)
 {
-    (void)state;
     struct visitor visitor;
     int64_t next_offset = 0;
     open_topic(16, TIERED);
@@ -202,28 +199,12 @@ static bool is_duplicate(const char *id)
     return p.is_duplicate[0];
 }
 
-static void test_new_leader_knows_the_ids_of_evicted_records(void **state)
+TEST(test_new_leader_knows_the_ids_of_evicted_records)
 {
-    (void)state;
     open_topic(14, TIERED ", 'dedup.window.ms': '600000'");
     assert_false(is_duplicate("a"));
     push_out();
     fail_over();
     assert_true(is_duplicate("a"));
     assert_false(is_duplicate("b"));
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_queue_that_starts_in_the_past_outlasts_an_outage),
-        TEST(test_stream_consumer_on_another_node_pauses_during_an_outage),
-        TEST(test_new_leader_knows_the_ids_of_evicted_records),
-        TEST(test_receive_during_outage_delivers_from_the_other_partitions),
-        TEST(test_consumer_during_outage_uses_its_prefetch_for_the_other_partitions),
-        TEST(test_follower_without_remote_log_keeps_its_deferred_messages),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

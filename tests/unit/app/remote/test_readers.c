@@ -70,11 +70,12 @@ static struct kafka_list_offsets_response_partition list(int64_t timestamp_ms)
     return response->topics.items[0].partitions.items[0];
 }
 
-static void test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss(void **state)
+TEST_FIXTURE(NULL, close_cluster);
+
+TEST(test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss)
 {
     char path[FORMAT_PATH_MAX], directory[FORMAT_DIRECTORY_MAX];
     size_t losses;
-    (void)state;
     open_topic_with_replicas(1, 1, TIERED);
     push_out();
     const int64_t first = partition_local_start_offset(leading()), end = leading()->high_watermark;
@@ -105,9 +106,8 @@ static void test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss(void
         assert_false(local_nodes_has_logged(&cluster, i, "has invalid content"));
 }
 
-static void test_fetch_of_history_returns_every_batch_without_empty_responses(void **state)
+TEST(test_fetch_of_history_returns_every_batch_without_empty_responses)
 {
-    (void)state;
     open_topic(1, TIERED);
     push_out();
     set_latency(LATENCY_MS);
@@ -125,9 +125,8 @@ static void test_fetch_of_history_returns_every_batch_without_empty_responses(vo
     kafka_client_close(&kafka);
 }
 
-static void test_fetch_with_busy_local_partition_neither_waits_nor_starves(void **state)
+TEST(test_fetch_with_busy_local_partition_neither_waits_nor_starves)
 {
-    (void)state;
     open_topic(2, TIERED);
     push_out();
     set_latency(LATENCY_MS);
@@ -148,9 +147,8 @@ static void shrink_cache(struct node_config *config)
     config->remote_cache_bytes = 1;
 }
 
-static void test_fetch_progresses_although_the_cache_keeps_nothing(void **state)
+TEST(test_fetch_progresses_although_the_cache_keeps_nothing)
 {
-    (void)state;
     adjust_config = shrink_cache;
     open_topic(15, TIERED);
     push_out();
@@ -166,9 +164,8 @@ static void test_fetch_progresses_although_the_cache_keeps_nothing(void **state)
     kafka_client_close(&kafka);
 }
 
-static void test_fetch_during_outage_keeps_max_wait_and_fails_retriably(void **state)
+TEST(test_fetch_during_outage_keeps_max_wait_and_fails_retriably)
 {
-    (void)state;
     open_topic(3, TIERED);
     push_out();
     set_bucket_down(true);
@@ -193,9 +190,8 @@ static void test_fetch_during_outage_keeps_max_wait_and_fails_retriably(void **s
     kafka_client_close(&kafka);
 }
 
-static void test_list_offsets_searches_both_parts(void **state)
+TEST(test_list_offsets_searches_both_parts)
 {
-    (void)state;
     open_topic(4, TIERED);
     const int64_t t = partition_time_ms(leading());
     connect_kafka();
@@ -225,10 +221,9 @@ static void test_list_offsets_searches_both_parts(void **state)
     kafka_client_close(&kafka);
 }
 
-static void test_lookups_of_many_partitions_wait_for_an_outage_once(void **state)
+TEST(test_lookups_of_many_partitions_wait_for_an_outage_once)
 {
     enum { PARTITIONS = 200 };
-    (void)state;
     static struct kafka_list_offsets_request_partition times[PARTITIONS];
     static struct kafka_offset_for_leader_epoch_request_partition epochs[PARTITIONS];
     for (int i = 0; i < PARTITIONS; i++)
@@ -269,10 +264,9 @@ static void on_fetched(struct fetch_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_searches_during_outage_leave_local_places_free_and_end_with_replica(void **state)
+TEST(test_searches_during_outage_leave_local_places_free_and_end_with_replica)
 {
     enum { SEARCHES = 10 };
-    (void)state;
     open_topic(5, TIERED);
     push_out();
     int64_t late_ms = partition_time_ms(leading()) + 1000;
@@ -308,10 +302,9 @@ static void use_small_cache(struct node_config *config)
     config->remote_cache_bytes = SMALL_CACHE_BYTES;
 }
 
-static void test_loads_without_readers_count_against_the_cache(void **state)
+TEST(test_loads_without_readers_count_against_the_cache)
 {
     enum { LOADS = 40 };
-    (void)state;
     struct bucket_wait waits[LOADS] = {0};
     size_t peak_bytes = 0;
     adjust_config = use_small_cache;
@@ -332,11 +325,10 @@ static void test_loads_without_readers_count_against_the_cache(void **state)
     assert_true(local_nodes_metric(&cluster, leader(), "flotilla_remote_cache_bytes") == 0);
 }
 
-static void test_failed_loads_during_outage_are_limited(void **state)
+TEST(test_failed_loads_during_outage_are_limited)
 {
     enum { REMOTE_LOADS_MAX = 1024 };
     enum { READS = REMOTE_LOADS_MAX + 200 };
-    (void)state;
     static struct fetch_req reads[READS];
     static int statuses[READS];
     open_topic(19, TIERED);
@@ -376,9 +368,8 @@ static int count_committed(struct partition *p, bool on_follower)
     return count;
 }
 
-static void test_read_committed_hides_aborts_across_the_boundary(void **state)
+TEST(test_read_committed_hides_aborts_across_the_boundary)
 {
-    (void)state;
     struct test_producer producer;
     open_topic(6, TIERED);
     test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
@@ -405,9 +396,8 @@ static void keep_nothing_in_memory(struct node_config *config)
     config->cache_bytes = 1024;
 }
 
-static void test_read_and_search_that_eviction_overtakes_continue_in_the_bucket(void **state)
+TEST(test_read_and_search_that_eviction_overtakes_continue_in_the_bucket)
 {
-    (void)state;
     adjust_config = keep_nothing_in_memory;
     open_topic(7, TIERED);
     push_out();
@@ -455,9 +445,8 @@ static int find_epoch(int32_t wanted, int32_t epoch, int64_t end_offset)
     return status;
 }
 
-static void test_epoch_end_needs_the_bucket_only_if_it_is_there(void **state)
+TEST(test_epoch_end_needs_the_bucket_only_if_it_is_there)
 {
-    (void)state;
     const unsigned batches[] = {7, 2, 31, HISTORY};
     int32_t epochs[4];
     int64_t ends[4];
@@ -482,9 +471,8 @@ static void test_epoch_end_needs_the_bucket_only_if_it_is_there(void **state)
     }
 }
 
-static void test_epoch_end_before_a_skip_needs_few_reads(void **state)
+TEST(test_epoch_end_before_a_skip_needs_few_reads)
 {
-    (void)state;
     open_topic_with_replicas(8, 1, TIERED);
     write_batches(1);
     int32_t epoch = (int32_t)partition_leader_term(leading());
@@ -522,9 +510,8 @@ static int64_t lag_ms(int64_t offset)
     return call.lag_ms;
 }
 
-static void test_lag_does_not_hang_and_is_read_once(void **state)
+TEST(test_lag_does_not_hang_and_is_read_once)
 {
-    (void)state;
     open_topic(9, TIERED);
     write_batches_at(1, partition_time_ms(leading()) - 1000000);
     push_out();
@@ -559,9 +546,8 @@ static int next_push(struct client *c, int64_t *offset)
     return error;
 }
 
-static void test_subscription_fails_retriably_and_resumes(void **state)
+TEST(test_subscription_fails_retriably_and_resumes)
 {
-    (void)state;
     struct client c;
     int64_t offset = 0;
     open_topic(10, TIERED);
@@ -578,9 +564,8 @@ static void test_subscription_fails_retriably_and_resumes(void **state)
     client_close(&c);
 }
 
-static void test_api_read_without_wait_returns_records_or_error(void **state)
+TEST(test_api_read_without_wait_returns_records_or_error)
 {
-    (void)state;
     open_topic(11, TIERED);
     push_out();
     set_latency(LATENCY_MS);
@@ -596,9 +581,8 @@ static void test_api_read_without_wait_returns_records_or_error(void **state)
     client_close(&c);
 }
 
-static void test_event_stream_continues_at_its_id_after_an_outage(void **state)
+TEST(test_event_stream_continues_at_its_id_after_an_outage)
 {
-    (void)state;
     char id[64];
     open_topic(20, TIERED);
     push_out();
@@ -632,9 +616,8 @@ static void assert_trace(const char *id, size_t messages, size_t problems)
     assert_int_equal(json_array_size(json_object_get(result, "problems")), problems);
 }
 
-static void test_trace_reads_only_matching_chunks_and_reports_an_outage(void **state)
+TEST(test_trace_reads_only_matching_chunks_and_reports_an_outage)
 {
-    (void)state;
     open_topic(12, TIERED);
     for (int i = 0; i < 3; i++) {
         if (i > 0)
@@ -650,9 +633,8 @@ static void test_trace_reads_only_matching_chunks_and_reports_an_outage(void **s
     assert_trace("order-7", 1, 1);
 }
 
-static void test_trace_shows_the_outcome_of_remote_transactions(void **state)
+TEST(test_trace_shows_the_outcome_of_remote_transactions)
 {
-    (void)state;
     struct test_producer producer;
     open_topic(21, TIERED);
     test_producer_open(&producer, &cluster, "payments", TRANSACTION_V1);
@@ -670,33 +652,4 @@ static void test_trace_shows_the_outcome_of_remote_transactions(void **state)
                             json_integer_value(json_object_get(message, "offset")) == 2 ? "committed"
                                                                                         : "aborted");
     }
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_fetch_of_history_returns_every_batch_without_empty_responses),
-        TEST(test_hole_that_the_bucket_has_is_read_from_there_and_is_no_loss),
-        TEST(test_fetch_with_busy_local_partition_neither_waits_nor_starves),
-        TEST(test_fetch_progresses_although_the_cache_keeps_nothing),
-        TEST(test_fetch_during_outage_keeps_max_wait_and_fails_retriably),
-        TEST(test_list_offsets_searches_both_parts),
-        TEST(test_lookups_of_many_partitions_wait_for_an_outage_once),
-        TEST(test_searches_during_outage_leave_local_places_free_and_end_with_replica),
-        TEST(test_read_committed_hides_aborts_across_the_boundary),
-        TEST(test_read_and_search_that_eviction_overtakes_continue_in_the_bucket),
-        TEST(test_epoch_end_needs_the_bucket_only_if_it_is_there),
-        TEST(test_epoch_end_before_a_skip_needs_few_reads),
-        TEST(test_lag_does_not_hang_and_is_read_once),
-        TEST(test_subscription_fails_retriably_and_resumes),
-        TEST(test_api_read_without_wait_returns_records_or_error),
-        TEST(test_trace_reads_only_matching_chunks_and_reports_an_outage),
-        TEST(test_loads_without_readers_count_against_the_cache),
-        TEST(test_failed_loads_during_outage_are_limited),
-        TEST(test_event_stream_continues_at_its_id_after_an_outage),
-        TEST(test_trace_shows_the_outcome_of_remote_transactions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

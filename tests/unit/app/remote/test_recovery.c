@@ -7,15 +7,16 @@ enum { RECHECKED_MS = 15000 };
 
 static struct remote_store *store;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     write_batches(60);
     settle();
     store = cluster.nodes[leader()]->service.remote;
     return 0;
 }
+
+TEST_FIXTURE(set_up, close_cluster);
 
 static void on_read(struct remote_req *req, int status)
 {
@@ -57,9 +58,8 @@ static void find_damage(void)
 
 /* ---- alerts ---- */
 
-static void test_read_failure_ends_without_another_reader(void **state)
+TEST(test_read_failure_ends_without_another_reader)
 {
-    (void)state;
     set_bucket_down(true);
     fail_to_read();
     run(4 * RECHECKED_MS);
@@ -69,9 +69,8 @@ static void test_read_failure_ends_without_another_reader(void **state)
     assert_null(remote_store_health(store).failure);
 }
 
-static void test_write_failure_ends_with_the_last_upload(void **state)
+TEST(test_write_failure_ends_with_the_last_upload)
 {
-    (void)state;
     set_bucket_down(true);
     write_batches(60);
     WAIT_UNTIL(remote_store_health(store).failure != NULL);
@@ -82,18 +81,16 @@ static void test_write_failure_ends_with_the_last_upload(void **state)
     assert_null(remote_store_health(store).failure);
 }
 
-static void test_damage_ends_with_its_repair(void **state)
+TEST(test_damage_ends_with_its_repair)
 {
-    (void)state;
     find_damage();
     flip_bit();
     run(RECHECKED_MS);
     assert_null(remote_store_health(store).damage);
 }
 
-static void test_damage_ends_with_its_records(void **state)
+TEST(test_damage_ends_with_its_records)
 {
-    (void)state;
     find_damage();
     ALTER("'retention.bytes': '16384'");
     write_batches(60);
@@ -102,9 +99,8 @@ static void test_damage_ends_with_its_records(void **state)
     assert_null(remote_store_health(store).damage);
 }
 
-static void test_damage_ends_with_its_topic(void **state)
+TEST(test_damage_ends_with_its_topic)
 {
-    (void)state;
     find_damage();
     CALL("deleteTopic", "{'topic': 't'}");
     run(1000);
@@ -130,35 +126,17 @@ static void assert_queue_awaits_bucket_until_it_returns(void)
     assert_true(json_integer_value(json_object_get(result, "oldest_age_ms")) > 0);
 }
 
-static void test_queue_is_created_while_its_start_is_unknown(void **state)
+TEST(test_queue_is_created_while_its_start_is_unknown)
 {
-    (void)state;
     set_bucket_down(true);
     CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start-time': '1000'}}");
     assert_true(json_is_true(json_object_get(result, "created")) && result_awaits_bucket());
     assert_queue_awaits_bucket_until_it_returns();
 }
 
-static void test_queue_reports_that_its_oldest_message_is_unreadable(void **state)
+TEST(test_queue_reports_that_its_oldest_message_is_unreadable)
 {
-    (void)state;
     set_bucket_down(true);
     CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest'}}");
     assert_queue_awaits_bucket_until_it_returns();
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_cluster)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_read_failure_ends_without_another_reader),
-        TEST(test_write_failure_ends_with_the_last_upload),
-        TEST(test_damage_ends_with_its_repair),
-        TEST(test_damage_ends_with_its_records),
-        TEST(test_damage_ends_with_its_topic),
-        TEST(test_queue_is_created_while_its_start_is_unknown),
-        TEST(test_queue_reports_that_its_oldest_message_is_unreadable),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

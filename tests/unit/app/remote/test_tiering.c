@@ -69,9 +69,10 @@ static void write_until_uploading(void)
 
 /* ---- uploading and evicting ---- */
 
-static void test_old_records_leave_the_disks_and_stay_in_the_partition(void **state)
+TEST_FIXTURE(NULL, close_cluster);
+
+TEST(test_old_records_leave_the_disks_and_stay_in_the_partition)
 {
-    (void)state;
     open_with_history(TIERED, 400);
     assert_disks_meet_limit();
     assert_history(0);
@@ -86,9 +87,8 @@ static void test_old_records_leave_the_disks_and_stay_in_the_partition(void **st
                      remote_log_end_offset(remote()) / BATCH_RECORDS * BATCH_BYTES);
 }
 
-static void test_records_within_half_of_local_retention_are_not_uploaded(void **state)
+TEST(test_records_within_half_of_local_retention_are_not_uploaded)
 {
-    (void)state;
     open_with_history(TIERED, LOCAL_BYTES / 2 / BATCH_BYTES);
     assert_int_equal(remote_objects(), 0);
     write_batches(SEGMENT_BYTES / BATCH_BYTES + 2);
@@ -128,9 +128,8 @@ static void hold_all_entries(void *state, struct kept_entries *kept)
 
 /* The follower misses the erasure until the topic is tiered. Its segments then stay like those with a chunk
  * of ids that the leader, whose segments end elsewhere, has no reason to carry. */
-static void test_follower_reclaims_erased_record_that_a_kept_entry_holds(void **state)
+TEST(test_follower_reclaims_erased_record_that_a_kept_entry_holds)
 {
-    (void)state;
     static struct partition_extension holding;
     open_with_history("", 10);
     unsigned late = (leader() + 1) % NODES;
@@ -159,9 +158,8 @@ static void check_rarely(struct node_config *config)
     config->retention_check_ms = HOUR_MS;
 }
 
-static void test_appends_drive_eviction_without_the_periodic_check(void **state)
+TEST(test_appends_drive_eviction_without_the_periodic_check)
 {
-    (void)state;
     adjust_config = check_rarely;
     open_topic(unit_seed(), TIERED);
     for (unsigned i = 0; i < 400; i++, run(20)) {
@@ -173,9 +171,8 @@ static void test_appends_drive_eviction_without_the_periodic_check(void **state)
     assert_history(0);
 }
 
-static void test_idle_partition_evicts_everything_and_then_rests(void **state)
+TEST(test_idle_partition_evicts_everything_and_then_rests)
 {
-    (void)state;
     open_with_history("'remote.storage.enable': 'true', 'local.retention.ms': '3000'", 50);
     run(5000);
     settle();
@@ -196,9 +193,8 @@ static void test_idle_partition_evicts_everything_and_then_rests(void **state)
     assert_history(0);
 }
 
-static void test_record_from_the_future_does_not_hold_back_eviction(void **state)
+TEST(test_record_from_the_future_does_not_hold_back_eviction)
 {
-    (void)state;
     adjust_config = check_rarely;
     open_topic(unit_seed(), "'remote.storage.enable': 'true', 'local.retention.ms': '3000'");
     write_batches_at(1, partition_time_ms(leading()) + HOUR_MS / 2);
@@ -211,9 +207,8 @@ static void test_record_from_the_future_does_not_hold_back_eviction(void **state
     assert_history(0);
 }
 
-static void test_outage_keeps_records_local_until_the_bucket_returns(void **state)
+TEST(test_outage_keeps_records_local_until_the_bucket_returns)
 {
-    (void)state;
     open_with_history(TIERED, 60);
     set_bucket_down(true);
     int64_t end = remote_log_end_offset(remote());
@@ -228,9 +223,8 @@ static void test_outage_keeps_records_local_until_the_bucket_returns(void **stat
     assert_history(0);
 }
 
-static void test_crashes_and_bucket_faults_lose_nothing(void **state)
+TEST(test_crashes_and_bucket_faults_lose_nothing)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     sim_bucket_set_faults(bucket, (struct sim_bucket_faults){.latency_max_ns = 20 * NS_PER_MS,
                                                              .errors = 50000,
@@ -254,9 +248,8 @@ static void test_crashes_and_bucket_faults_lose_nothing(void **state)
     assert_history(0);
 }
 
-static void test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote(void **state)
+TEST(test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     unsigned node = (leader() + 1) % NODES;
     sim_disk_latency(cluster.hosts[node], 20 * NS_PER_MS, 20 * NS_PER_MS);
@@ -282,9 +275,8 @@ static void on_transferred(void *data, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_wiped_replica_copies_only_the_local_part_and_can_lead(void **state)
+TEST(test_wiped_replica_copies_only_the_local_part_and_can_lead)
 {
-    (void)state;
     open_with_history(TIERED, 400);
     unsigned node = (leader() + 1) % NODES;
     crash(node);
@@ -308,10 +300,9 @@ static void on_read(struct remote_req *req, int status)
     slice_unref(&req->bytes);
 }
 
-static void test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_block(void **state)
+TEST(test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_block)
 {
     struct test_producer producer;
-    (void)state;
     open_topic(unit_seed(), TIERED);
     test_producer_open(&producer, &cluster, "x", TRANSACTION_V1);
     assert_int_equal(test_producer_init(&producer, 600000), 0);
@@ -331,9 +322,8 @@ static void test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_bl
     assert_history(0);
 }
 
-static void test_formerly_compacted_log_is_uploaded_with_its_holes(void **state)
+TEST(test_formerly_compacted_log_is_uploaded_with_its_holes)
 {
-    (void)state;
     open_topic(unit_seed(), "'cleanup.policy': 'compact', 'segment.bytes': '65536', 'segment.ms': '1000'");
     write_batches(300);
     int64_t end = leading()->high_watermark;
@@ -361,9 +351,8 @@ static void set_paused(bool is_paused)
     assert_int_equal(status, 0);
 }
 
-static void test_paused_cluster_evicts_nothing(void **state)
+TEST(test_paused_cluster_evicts_nothing)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     set_paused(true);
     write_batches(100);
@@ -376,10 +365,9 @@ static void test_paused_cluster_evicts_nothing(void **state)
 
 /* ---- total retention ---- */
 
-static void test_size_limit_counts_each_record_once_and_trims_inside_pages(void **state)
+TEST(test_size_limit_counts_each_record_once_and_trims_inside_pages)
 {
     enum { BATCHES = 400, LIMIT = 150000 };
-    (void)state;
     open_with_history(TIERED ", 'retention.bytes': '150000'", BATCHES);
     assert_in_range((BATCHES - start() / BATCH_RECORDS) * BATCH_BYTES, LIMIT - 1000, LIMIT + SEGMENT_BYTES);
     assert_true(remote()->parts->first_offset < remote()->first_offset);
@@ -387,9 +375,8 @@ static void test_size_limit_counts_each_record_once_and_trims_inside_pages(void 
     assert_history(start());
 }
 
-static void test_age_limit_deletes_only_expired_blocks(void **state)
+TEST(test_age_limit_deletes_only_expired_blocks)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     int64_t now_ms = partition_time_ms(leading());
     write_batches_at(100, now_ms - 2 * HOUR_MS);
@@ -425,9 +412,8 @@ static void append_without_timestamps(void)
     bytes_close(&bytes);
 }
 
-static void test_records_without_timestamps_expire_only_with_their_successors(void **state)
+TEST(test_records_without_timestamps_expire_only_with_their_successors)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     int64_t now_ms = partition_time_ms(leading());
     write_batches_at(50, now_ms - 2 * HOUR_MS);
@@ -440,9 +426,8 @@ static void test_records_without_timestamps_expire_only_with_their_successors(vo
     assert_in_range(start(), 50 * BATCH_RECORDS, 50 * BATCH_RECORDS + 16);
 }
 
-static void test_attached_queue_holds_back_age_limit_but_not_eviction(void **state)
+TEST(test_attached_queue_holds_back_age_limit_but_not_eviction)
 {
-    (void)state;
     open_topic(unit_seed(), TIERED);
     CALL("putQueue", "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest'}}");
     write_batches(200);
@@ -453,9 +438,8 @@ static void test_attached_queue_holds_back_age_limit_but_not_eviction(void **sta
     assert_history(0);
 }
 
-static void test_size_limit_applies_during_an_outage(void **state)
+TEST(test_size_limit_applies_during_an_outage)
 {
-    (void)state;
     open_with_history(TIERED ", 'retention.bytes': '50000'", 80);
     set_bucket_down(true);
     write_batches(200);
@@ -467,9 +451,8 @@ static void test_size_limit_applies_during_an_outage(void **state)
     assert_history(start());
 }
 
-static void test_deleting_records_during_uploads_keeps_the_rest(void **state)
+TEST(test_deleting_records_during_uploads_keeps_the_rest)
 {
-    (void)state;
     open_with_history(TIERED, 100);
     for (unsigned round = 0; round < 8; round++) {
         write_until_uploading();
@@ -484,9 +467,8 @@ static void test_deleting_records_during_uploads_keeps_the_rest(void **state)
     }
 }
 
-static void test_full_disk_does_not_apply_total_limits_by_itself(void **state)
+TEST(test_full_disk_does_not_apply_total_limits_by_itself)
 {
-    (void)state;
     adjust_config = check_rarely;
     open_topic(unit_seed(), TIERED ", 'retention.bytes': '20000'");
     set_bucket_down(true);
@@ -508,9 +490,8 @@ static void test_full_disk_does_not_apply_total_limits_by_itself(void **state)
 
 #define OFF "'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true'"
 
-static void test_turning_off_keeps_local_records_and_can_be_reversed(void **state)
+TEST(test_turning_off_keeps_local_records_and_can_be_reversed)
 {
-    (void)state;
     open_with_history(TIERED, 200);
     write_until_uploading();
     ALTER(OFF);
@@ -529,9 +510,8 @@ static void test_turning_off_keeps_local_records_and_can_be_reversed(void **stat
 }
 
 /* The leader misses the settings in which the deletion was confirmed. */
-static void test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic(void **state)
+TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic)
 {
-    (void)state;
     open_with_history(TIERED, 100);
     leading()->tiering.work->is_changing = true;
     ALTER(OFF);
@@ -547,9 +527,8 @@ static void test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted
     assert_int_equal(start(), evicted);
 }
 
-static void test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts(void **state)
+TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts)
 {
-    (void)state;
     open_with_history(TIERED, 100);
     ALTER("'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2'");
     run(100);
@@ -571,10 +550,9 @@ static void on_range(struct log_range_req *req, int status)
     req->data = NULL;
 }
 
-static void test_only_replica_with_corrupt_uploaded_records_keeps_its_history(void **state)
+TEST(test_only_replica_with_corrupt_uploaded_records_keeps_its_history)
 {
     char directory[256], path[300];
-    (void)state;
     open_topic_with_replicas(unit_seed(), 1, TIERED);
     write_batches(200);
     settle();
@@ -635,11 +613,10 @@ static const Flotilla__KnownLoss *first_loss(unsigned node)
     return count > 0 ? losses[0] : NULL;
 }
 
-static void test_blocked_log_gets_its_corrupt_records_from_the_bucket(void **state)
+TEST(test_blocked_log_gets_its_corrupt_records_from_the_bucket)
 {
     char directory[256], path[300];
     struct client c;
-    (void)state;
     open_topic_with_replicas(unit_seed(), 1,
                              "'remote.storage.enable': 'true', 'local.retention.bytes': '65536'");
     write_batches(100);
@@ -685,22 +662,19 @@ static void assert_gap_keeps_follower_start(unsigned uploaded_batches)
     assert_int_equal(partition_start_offset(follower), 0);
 }
 
-static void test_follower_with_a_gap_keeps_its_start_offset(void **state)
+TEST(test_follower_with_a_gap_keeps_its_start_offset)
 {
-    (void)state;
     assert_gap_keeps_follower_start(100);
 }
 
-static void test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset(void **state)
+TEST(test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset)
 {
-    (void)state;
     assert_gap_keeps_follower_start(0);
 }
 
 /* Only the recovery of a lost majority gives a leader a gap. */
-static void test_leader_with_a_gap_keeps_the_older_history(void **state)
+TEST(test_leader_with_a_gap_keeps_the_older_history)
 {
-    (void)state;
     open_with_history(TIERED, 100);
     set_bucket_down(true);
     write_batches(100);
@@ -715,43 +689,4 @@ static void test_leader_with_a_gap_keeps_the_older_history(void **state)
         assert_true(next == offset + BATCH_RECORDS ||
                     (offset >= end && offset < next && next <= local_start));
     }
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, close_cluster)
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_old_records_leave_the_disks_and_stay_in_the_partition),
-        TEST(test_records_within_half_of_local_retention_are_not_uploaded),
-        TEST(test_follower_reclaims_erased_record_that_a_kept_entry_holds),
-        TEST(test_appends_drive_eviction_without_the_periodic_check),
-        TEST(test_idle_partition_evicts_everything_and_then_rests),
-        TEST(test_record_from_the_future_does_not_hold_back_eviction),
-        TEST(test_outage_keeps_records_local_until_the_bucket_returns),
-        TEST(test_crashes_and_bucket_faults_lose_nothing),
-        TEST(test_replica_deletes_only_what_its_durable_snapshot_knows_as_remote),
-        TEST(test_wiped_replica_copies_only_the_local_part_and_can_lead),
-        TEST(test_open_transaction_holds_uploads_and_its_abort_is_in_the_first_block),
-        TEST(test_formerly_compacted_log_is_uploaded_with_its_holes),
-        TEST(test_paused_cluster_evicts_nothing),
-        TEST(test_size_limit_counts_each_record_once_and_trims_inside_pages),
-        TEST(test_age_limit_deletes_only_expired_blocks),
-        TEST(test_records_without_timestamps_expire_only_with_their_successors),
-        TEST(test_attached_queue_holds_back_age_limit_but_not_eviction),
-        TEST(test_size_limit_applies_during_an_outage),
-        TEST(test_deleting_records_during_uploads_keeps_the_rest),
-        TEST(test_full_disk_does_not_apply_total_limits_by_itself),
-        TEST(test_turning_off_keeps_local_records_and_can_be_reversed),
-        TEST(test_remote_log_that_outlives_turning_off_does_not_enter_a_compacted_topic),
-        TEST(test_stopped_copy_keeps_history_and_neither_uploads_nor_evicts),
-        TEST(test_only_replica_with_corrupt_uploaded_records_keeps_its_history),
-        TEST(test_blocked_log_gets_its_corrupt_records_from_the_bucket),
-        TEST(test_follower_with_a_gap_keeps_its_start_offset),
-        TEST(test_follower_with_a_gap_before_its_first_chunk_keeps_its_start_offset),
-        TEST(test_leader_with_a_gap_keeps_the_older_history),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,11 +8,9 @@
 #include "node/partition/removal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, OFFSETS = 20000, BATCH_RECORDS = 10, LARGE_VALUE = 90000, WAIT_MS = 120000, PENDING = 1 };
 

@@ -4,9 +4,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/app/removal/fixture.h"
 
-static void test_limit_of_runs_is_reported_and_rejects_batches(void **state)
+TEST(test_limit_of_runs_is_reported_and_rejects_batches)
 {
-    (void)state;
     struct produce_req req = {0};
     open_topic(13, SMALL_SEGMENTS);
     write_batches(1);
@@ -75,9 +74,8 @@ static int call_stream(enum stream_action action, int64_t offset)
     return status;
 }
 
-static void test_purge_across_many_runs_is_paced(void **state)
+TEST(test_purge_across_many_runs_is_paced)
 {
-    (void)state;
     open_topic(15, INDEXED);
     fragment();
     assert_int_equal(call_stream(STREAM_PURGE, 0), 0);
@@ -85,9 +83,8 @@ static void test_purge_across_many_runs_is_paced(void **state)
     close_cluster();
 }
 
-static void test_loss_of_interest_across_many_runs_is_paced(void **state)
+TEST(test_loss_of_interest_across_many_runs_is_paced)
 {
-    (void)state;
     open_topic(16, "'retention.policy': 'interest'");
     attach("all", ALL);
     fragment();
@@ -105,9 +102,8 @@ static void add_runs(int64_t count)
     replica(leader())->removals.state.removed.runs += (uint64_t)count;
 }
 
-static void test_full_set_rejects_only_a_delete_that_adds_a_run(void **state)
+TEST(test_full_set_rejects_only_a_delete_that_adds_a_run)
 {
-    (void)state;
     open_topic(17, INDEXED);
     write_batches(1);
     assert_int_equal(call_stream(STREAM_DELETE, 5), 0);
@@ -123,9 +119,8 @@ static void test_full_set_rejects_only_a_delete_that_adds_a_run(void **state)
     close_cluster();
 }
 
-static void test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run(void **state)
+TEST(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run)
 {
-    (void)state;
     open_topic(18, "'retention.policy': 'workqueue'");
     write_batches(1);
     attach("even", EVEN);
@@ -141,9 +136,8 @@ static void test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run(void 
     close_cluster();
 }
 
-static void test_full_set_delays_removals_for_lack_of_interest(void **state)
+TEST(test_full_set_delays_removals_for_lack_of_interest)
 {
-    (void)state;
     open_topic(19, "'retention.policy': 'interest'");
     attach("even", EVEN);
     attach("odd", ODD);
@@ -158,9 +152,8 @@ static void test_full_set_delays_removals_for_lack_of_interest(void **state)
     close_cluster();
 }
 
-static void test_reclaim_spares_segments_with_few_newly_removed_records(void **state)
+TEST(test_reclaim_spares_segments_with_few_newly_removed_records)
 {
-    (void)state;
     open_topic(9, "'segment.bytes': '1000000'");
     value_size = LARGE_VALUE;
     write_batches(6); /* The segments begin at 0, 20, 30 and 50. */
@@ -181,9 +174,8 @@ static void test_reclaim_spares_segments_with_few_newly_removed_records(void **s
     close_cluster();
 }
 
-static void test_pending_erasure_survives_a_restore_and_a_trim(void **state)
+TEST(test_pending_erasure_survives_a_restore_and_a_trim)
 {
-    (void)state;
     open_topic(9, "'segment.bytes': '1000000'");
     value_size = LARGE_VALUE;
     write_batches(6);
@@ -200,9 +192,8 @@ static void test_pending_erasure_survives_a_restore_and_a_trim(void **state)
     close_cluster();
 }
 
-static void test_pending_erasure_survives_a_trim_and_then_a_restore(void **state)
+TEST(test_pending_erasure_survives_a_trim_and_then_a_restore)
 {
-    (void)state;
     open_topic(9, "'segment.bytes': '1000000'");
     value_size = LARGE_VALUE;
     write_batches(6);
@@ -220,9 +211,8 @@ static void test_pending_erasure_survives_a_trim_and_then_a_restore(void **state
     close_cluster();
 }
 
-static void test_idle_topic_frees_spared_records_after_a_week(void **state)
+TEST(test_idle_topic_frees_spared_records_after_a_week)
 {
-    (void)state;
     open_topic(9, "'segment.bytes': '1000000'");
     value_size = LARGE_VALUE;
     write_batches(6);
@@ -244,9 +234,8 @@ static void on_proposed(struct proposal *proposal, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_queue_that_lists_its_subjects_counts_unreadable_records(void **state)
+TEST(test_queue_that_lists_its_subjects_counts_unreadable_records)
 {
-    (void)state;
     open_topic(22, INDEXED);
     write_batches(2);
     unsigned char bytes[BATCH_HEADER_SIZE + 40];
@@ -272,9 +261,8 @@ static void test_queue_that_lists_its_subjects_counts_unreadable_records(void **
     close_cluster();
 }
 
-static void test_unused_queues_cost_a_removal_nothing_and_catch_up(void **state)
+TEST(test_unused_queues_cost_a_removal_nothing_and_catch_up)
 {
-    (void)state;
     open_topic(21, SMALL_SEGMENTS);
     write_batches(1);
     for (char name[] = "a"; name[0] <= 'z'; name[0]++)
@@ -293,23 +281,4 @@ static void test_unused_queues_cost_a_removal_nothing_and_catch_up(void **state)
     assert_true(strstr(text, "\"b\"") != NULL && strstr(text, "\"z\"") == NULL);
     free(text);
     close_cluster();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_limit_of_runs_is_reported_and_rejects_batches),
-        cmocka_unit_test(test_purge_across_many_runs_is_paced),
-        cmocka_unit_test(test_loss_of_interest_across_many_runs_is_paced),
-        cmocka_unit_test(test_full_set_rejects_only_a_delete_that_adds_a_run),
-        cmocka_unit_test(test_full_set_delays_deliveries_of_a_work_queue_that_add_a_run),
-        cmocka_unit_test(test_full_set_delays_removals_for_lack_of_interest),
-        cmocka_unit_test(test_reclaim_spares_segments_with_few_newly_removed_records),
-        cmocka_unit_test(test_pending_erasure_survives_a_restore_and_a_trim),
-        cmocka_unit_test(test_pending_erasure_survives_a_trim_and_then_a_restore),
-        cmocka_unit_test(test_idle_topic_frees_spared_records_after_a_week),
-        cmocka_unit_test(test_queue_that_lists_its_subjects_counts_unreadable_records),
-        cmocka_unit_test(test_unused_queues_cost_a_removal_nothing_and_catch_up),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,9 +13,8 @@ static int64_t count_kept(int64_t first, int64_t end, int64_t step)
     return count;
 }
 
-static void test_queues_count_and_deliver_only_what_remains(void **state)
+TEST(test_queues_count_and_deliver_only_what_remains)
 {
-    (void)state;
     open_topic(5, SMALL_SEGMENTS);
     attach("all", ALL);
     attach("even", EVEN);
@@ -70,9 +69,8 @@ static bool has_estimated_totals(const char *queue)
     return json_is_true(json_object_get(result, "totals_estimated"));
 }
 
-static void test_filtered_queue_counts_the_first_removal_of_a_log(void **state)
+TEST(test_filtered_queue_counts_the_first_removal_of_a_log)
 {
-    (void)state;
     static const struct offset_run removals[] = {{0, 10}, {0, 1}, {3, 8}, {5, 6}};
     for (size_t i = 0; i < sizeof removals / sizeof removals[0]; i++) {
         open_topic(16, SMALL_SEGMENTS);
@@ -88,9 +86,8 @@ static void test_filtered_queue_counts_the_first_removal_of_a_log(void **state)
     }
 }
 
-static void test_new_leader_counts_the_removals_that_its_predecessor_has_missed(void **state)
+TEST(test_new_leader_counts_the_removals_that_its_predecessor_has_missed)
 {
-    (void)state;
     open_topic(15, SMALL_SEGMENTS);
     write_batches(3);
     remove_range(20, 22); /* These never come in. */
@@ -137,9 +134,8 @@ static void acknowledge_as_jetstream(const char *queue, int64_t offset)
     assert_int_equal(status, 0);
 }
 
-static void test_work_queue_removes_acknowledged_and_rejected_messages(void **state)
+TEST(test_work_queue_removes_acknowledged_and_rejected_messages)
 {
-    (void)state;
     open_topic(6, "'retention.policy': 'workqueue'");
     write_batches(1);
     attach("even", EVEN);
@@ -167,9 +163,8 @@ static void assert_soon_kept(const char *kept)
     assert_kept(kept);
 }
 
-static void test_interest_removes_what_no_queue_needs(void **state)
+TEST(test_interest_removes_what_no_queue_needs)
 {
-    (void)state;
     open_topic(7, "'retention.policy': 'interest'");
     run(2000);
     write_batches(1);
@@ -201,9 +196,8 @@ static void test_interest_removes_what_no_queue_needs(void **state)
 
 #define TO_INTEREST "{'topic': 't', 'settings': {'retention.policy': 'interest'}}"
 
-static void test_change_to_interest_keeps_earlier_records_for_a_later_queue(void **state)
+TEST(test_change_to_interest_keeps_earlier_records_for_a_later_queue)
 {
-    (void)state;
     open_topic(8, SMALL_SEGMENTS);
     write_batches(1);
     CALL("alterTopic", TO_INTEREST);
@@ -222,9 +216,8 @@ static void test_change_to_interest_keeps_earlier_records_for_a_later_queue(void
     close_cluster();
 }
 
-static void test_change_to_interest_removes_what_was_acknowledged(void **state)
+TEST(test_change_to_interest_removes_what_was_acknowledged)
 {
-    (void)state;
     open_topic(14, SMALL_SEGMENTS);
     attach("even", EVEN);
     write_batches(1);
@@ -238,9 +231,8 @@ static void test_change_to_interest_removes_what_was_acknowledged(void **state)
 }
 
 /* The slow node applies the metadata late, and takes new records meanwhile. */
-static void test_change_from_interest_keeps_later_records(void **state)
+TEST(test_change_from_interest_keeps_later_records)
 {
-    (void)state;
     struct client c;
     open_topic(10, "'retention.policy': 'interest'");
     while (cluster_controller(cluster.nodes[leader()]->cluster) == leader() + 1)
@@ -259,9 +251,8 @@ static void test_change_from_interest_keeps_later_records(void **state)
 }
 
 /* A pass can run after the metadata has changed, and before the engine is notified. */
-static void test_interest_waits_until_the_engine_has_the_current_queues(void **state)
+TEST(test_interest_waits_until_the_engine_has_the_current_queues)
 {
-    (void)state;
     open_topic(11, "'retention.policy': 'interest'");
     attach("even", EVEN);
     struct node *n = cluster.nodes[leader()];
@@ -281,9 +272,8 @@ static void test_interest_waits_until_the_engine_has_the_current_queues(void **s
     close_cluster();
 }
 
-static void test_internal_topic_rejects_retention_by_queues(void **state)
+TEST(test_internal_topic_rejects_retention_by_queues)
 {
-    (void)state;
     struct client c;
     open_topic(12, SMALL_SEGMENTS);
     WAIT_UNTIL(metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), OFFSETS_TOPIC) != NULL);
@@ -294,21 +284,4 @@ static void test_internal_topic_rejects_retention_by_queues(void **state)
                      ERR_INVALID_CONFIG);
     client_close(&c);
     close_cluster();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queues_count_and_deliver_only_what_remains),
-        cmocka_unit_test(test_filtered_queue_counts_the_first_removal_of_a_log),
-        cmocka_unit_test(test_new_leader_counts_the_removals_that_its_predecessor_has_missed),
-        cmocka_unit_test(test_work_queue_removes_acknowledged_and_rejected_messages),
-        cmocka_unit_test(test_interest_removes_what_no_queue_needs),
-        cmocka_unit_test(test_change_to_interest_keeps_earlier_records_for_a_later_queue),
-        cmocka_unit_test(test_change_to_interest_removes_what_was_acknowledged),
-        cmocka_unit_test(test_change_from_interest_keeps_later_records),
-        cmocka_unit_test(test_interest_waits_until_the_engine_has_the_current_queues),
-        cmocka_unit_test(test_internal_topic_rejects_retention_by_queues),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

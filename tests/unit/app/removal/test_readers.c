@@ -20,9 +20,8 @@ static int64_t list_offset(int64_t target)
     return req.offset;
 }
 
-static void test_readers_skip_removed_start_middle_and_end(void **state)
+TEST(test_readers_skip_removed_start_middle_and_end)
 {
-    (void)state;
     open_topic(1, SMALL_SEGMENTS);
     write_batches(5);
     remove_range(0, 3);
@@ -52,9 +51,8 @@ static void test_readers_skip_removed_start_middle_and_end(void **state)
     close_cluster();
 }
 
-static void test_sabotages_reveal_removed_records(void **state)
+TEST(test_sabotages_reveal_removed_records)
 {
-    (void)state;
     open_topic(1, SMALL_SEGMENTS);
     write_batches(2);
     unsigned node = (leader() + 1) % NODES;
@@ -70,9 +68,8 @@ static void test_sabotages_reveal_removed_records(void **state)
     close_cluster();
 }
 
-static void test_replicas_match_model_after_crashes_and_wipes(void **state)
+TEST(test_replicas_match_model_after_crashes_and_wipes)
 {
-    (void)state;
     uint64_t seeds = getenv("SEEDS") != NULL ? strtoull(getenv("SEEDS"), NULL, 10) : 3;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
         print_message("seed %llu\n", (unsigned long long)seed);
@@ -100,9 +97,8 @@ static void test_replicas_match_model_after_crashes_and_wipes(void **state)
 }
 
 /* The first record is never overwritten, so the log start offset cannot move. */
-static void test_overwritten_bucket_stays_small_while_a_replica_is_down(void **state)
+TEST(test_overwritten_bucket_stays_small_while_a_replica_is_down)
 {
-    (void)state;
     open_topic(2, SMALL_SEGMENTS);
     write_batches(1);
     unsigned away = (leader() + 1) % NODES;
@@ -121,9 +117,8 @@ static void test_overwritten_bucket_stays_small_while_a_replica_is_down(void **s
     close_cluster();
 }
 
-static void test_erasure_does_not_read_other_large_segments(void **state)
+TEST(test_erasure_does_not_read_other_large_segments)
 {
-    (void)state;
     open_topic(9, "'segment.bytes': '5000000'");
     value_size = LARGE_VALUE;
     write_batches(15);
@@ -150,9 +145,8 @@ static bool is_duplicate(const char *id)
     return p.is_duplicate[0];
 }
 
-static void test_wiped_replica_that_leads_knows_the_ids_of_erased_records(void **state)
+TEST(test_wiped_replica_that_leads_knows_the_ids_of_erased_records)
 {
-    (void)state;
     open_topic(3, SMALL_SEGMENTS ", 'dedup.window.ms': '600000'");
     assert_false(is_duplicate("a"));
     write_batches(60);
@@ -174,9 +168,8 @@ static void on_epoch_found(struct epoch_end_call *call, int status)
 }
 
 /* A lower result would tell a consumer that has read the removed records that the log was truncated. */
-static void test_epoch_ends_after_the_gap_of_its_removed_records(void **state)
+TEST(test_epoch_ends_after_the_gap_of_its_removed_records)
 {
-    (void)state;
     open_topic(4, SMALL_SEGMENTS);
     write_batches(10);
     int status = PENDING;
@@ -196,9 +189,8 @@ static void test_epoch_ends_after_the_gap_of_its_removed_records(void **state)
     close_cluster();
 }
 
-static void test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads(void **state)
+TEST(test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads)
 {
-    (void)state;
     open_topic(20, SMALL_SEGMENTS);
     write_batches(100);
     remove_randomly(20);
@@ -217,19 +209,4 @@ static void test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads(voi
         assert_true(partition_is_removed(replica(node), REMOVALS_COMMITTED, 699));
     }
     close_cluster();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_readers_skip_removed_start_middle_and_end),
-        cmocka_unit_test(test_sabotages_reveal_removed_records),
-        cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
-        cmocka_unit_test(test_overwritten_bucket_stays_small_while_a_replica_is_down),
-        cmocka_unit_test(test_erasure_does_not_read_other_large_segments),
-        cmocka_unit_test(test_wiped_replica_that_leads_knows_the_ids_of_erased_records),
-        cmocka_unit_test(test_epoch_ends_after_the_gap_of_its_removed_records),
-        cmocka_unit_test(test_wiped_replica_is_repaired_from_reclaimed_segments_and_leads),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -76,9 +76,8 @@ static int64_t first_of(const char *list, const char *name)
     return json_integer_value(value);
 }
 
-static void test_offset_after_loss_exceeds_a_lost_skip_with_any_clock(void **state)
+TEST(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock)
 {
-    (void)state;
     static const int64_t times_ms[] = {0, 1500000000000, 1800000000000, 4000000000000};
     static const int64_t ends[] = {0, 5000000000, 200000000000000};
     for (size_t t = 0; t < sizeof times_ms / sizeof *times_ms; t++)
@@ -91,9 +90,8 @@ static void test_offset_after_loss_exceeds_a_lost_skip_with_any_clock(void **sta
 }
 
 /* Each round loses the last loss of the round before. The first loss had a clock in 2040. */
-static void test_later_loss_lands_higher_after_a_clock_was_ahead(void **state)
+TEST(test_later_loss_lands_higher_after_a_clock_was_ahead)
 {
-    (void)state;
     int64_t lost_floor = 0;
     for (int64_t day = 1; day < 30; day++) {
         const int64_t times_ms[] = {2200000000000, 1800000000000, 1800000000000 + day * 86400000};
@@ -106,9 +104,8 @@ static void test_later_loss_lands_higher_after_a_clock_was_ahead(void **state)
     }
 }
 
-static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **state)
+TEST(test_fetch_inside_a_skip_continues_with_the_first_new_record)
 {
-    (void)state;
     open_topic(1, SMALL_SEGMENTS);
     write_batches(1);
     const int64_t floor = raise_floor();
@@ -130,9 +127,8 @@ static void test_fetch_inside_a_skip_continues_with_the_first_new_record(void **
     close_cluster();
 }
 
-static void test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip(void **state)
+TEST(test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip)
 {
-    (void)state;
     struct kafka_client c;
     open_topic(11, SMALL_SEGMENTS);
     value_size = LARGE_VALUE;
@@ -151,9 +147,8 @@ static void test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip(void **st
     close_cluster();
 }
 
-static void test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip(void **state)
+TEST(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip)
 {
-    (void)state;
     open_topic(2, SMALL_SEGMENTS);
     attach("all", ALL);
     write_batches(1);
@@ -171,9 +166,8 @@ static void test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip(
     close_cluster();
 }
 
-static void test_lag_shift_and_last_records_omit_a_skip(void **state)
+TEST(test_lag_shift_and_last_records_omit_a_skip)
 {
-    (void)state;
     open_topic(3, SMALL_SEGMENTS);
     write_batches(1);
     CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 7}");
@@ -214,9 +208,8 @@ static int64_t committed_offset(const char *topic)
     return offset;
 }
 
-static void test_kafka_offset_of_a_group_passes_a_skip_only_after_all_earlier_records(void **state)
+TEST(test_kafka_offset_of_a_group_passes_a_skip_only_after_all_earlier_records)
 {
-    (void)state;
     open_topic(14, SMALL_SEGMENTS);
     write_batches(1);
     CALL("resetGroup", "{'group': 'g', 'topic': 't', 'offset': 9}");
@@ -255,9 +248,8 @@ static void join_group(void)
     kafka_client_close(&c);
 }
 
-static void test_group_without_a_commit_gets_the_start_only_of_an_empty_partition(void **state)
+TEST(test_group_without_a_commit_gets_the_start_only_of_an_empty_partition)
 {
-    (void)state;
     enum { NEVER_WRITTEN, HAS_RECORDS, EXPIRED, EXPIRED_WITH_COMMIT, CASES };
     for (int kind = 0; kind < CASES; kind++) {
         open_topic(12, SMALL_SEGMENTS);
@@ -280,9 +272,8 @@ static void test_group_without_a_commit_gets_the_start_only_of_an_empty_partitio
 }
 
 /* The coordinator that takes over finds new records in `t`. */
-static void test_group_gets_the_start_despite_a_partition_without_a_leader_and_a_restart(void **state)
+TEST(test_group_gets_the_start_despite_a_partition_without_a_leader_and_a_restart)
 {
-    (void)state;
     struct client c;
     uint8_t id[TOPIC_ID_SIZE];
     open_topic(13, SMALL_SEGMENTS);
@@ -307,9 +298,8 @@ static void test_group_gets_the_start_despite_a_partition_without_a_leader_and_a
     close_cluster();
 }
 
-static void test_offsets_topic_that_ends_with_a_skip_can_be_translated(void **state)
+TEST(test_offsets_topic_that_ends_with_a_skip_can_be_translated)
 {
-    (void)state;
     unsigned char batch[BATCH_HEADER_SIZE];
     struct batch_header header;
     struct bytes out = {0};
@@ -323,9 +313,8 @@ static void test_offsets_topic_that_ends_with_a_skip_can_be_translated(void **st
     close_cluster();
 }
 
-static void test_backward_reads_cross_a_skip_in_one_request(void **state)
+TEST(test_backward_reads_cross_a_skip_in_one_request)
 {
-    (void)state;
     open_topic(9, SMALL_SEGMENTS);
     attach("all", ALL);
     write_batches(120); /* A window that reaches the start exceeds one step. */
@@ -337,9 +326,8 @@ static void test_backward_reads_cross_a_skip_in_one_request(void **state)
     close_cluster();
 }
 
-static void test_attached_queues_count_exactly_across_skips(void **state)
+TEST(test_attached_queues_count_exactly_across_skips)
 {
-    (void)state;
     static const char *const policies[] = {SMALL_SEGMENTS, "'retention.policy': 'interest'",
                                            "'retention.policy': 'workqueue'", "'retention.messages': '20'"};
     for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
@@ -361,9 +349,8 @@ static void test_attached_queues_count_exactly_across_skips(void **state)
     }
 }
 
-static void test_removal_across_a_skip_counts_only_records(void **state)
+TEST(test_removal_across_a_skip_counts_only_records)
 {
-    (void)state;
     open_topic(5, SMALL_SEGMENTS);
     attach("all", ALL);
     write_batches(1);
@@ -380,9 +367,8 @@ static void test_removal_across_a_skip_counts_only_records(void **state)
     close_cluster();
 }
 
-static void test_length_limit_of_a_queue_with_one_replica_omits_a_skip(void **state)
+TEST(test_length_limit_of_a_queue_with_one_replica_omits_a_skip)
 {
-    (void)state;
     open_topic(6, SMALL_SEGMENTS);
     CALL("putQueue", "{'queue': 'q', 'settings': {'replicas': '1', 'max-length': '3', 'priorities': '3', "
                      "'overflow': 'reject-publish'}}");
@@ -398,9 +384,8 @@ static void test_length_limit_of_a_queue_with_one_replica_omits_a_skip(void **st
     close_cluster();
 }
 
-static void test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk(void **state)
+TEST(test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk)
 {
-    (void)state;
     struct client c;
     open_topic(7, SMALL_SEGMENTS);
     const int64_t floor = raise_floor();
@@ -435,9 +420,8 @@ static void move_to(unsigned node)
     assert_null(replica((node + 2) % NODES));
 }
 
-static void test_compaction_and_a_moved_replica_keep_the_skips(void **state)
+TEST(test_compaction_and_a_moved_replica_keep_the_skips)
 {
-    (void)state;
     open_topic(10, "'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000'");
     move_to(0);
     put("kept");
@@ -460,10 +444,9 @@ static void test_compaction_and_a_moved_replica_keep_the_skips(void **state)
 }
 
 /* The takeover carries the log's term beyond the floors of the next 68 minutes. */
-static void test_each_loss_after_a_takeover_makes_one_small_jump(void **state)
+TEST(test_each_loss_after_a_takeover_makes_one_small_jump)
 {
     enum { JUMP = 1000 };
-    (void)state;
     open_topic(1, SMALL_SEGMENTS);
     for (unsigned node = 0; node < NODES; node++)
         cluster.nodes[node]->cluster->options.offset_jump = JUMP;
@@ -497,28 +480,4 @@ static void test_each_loss_after_a_takeover_makes_one_small_jump(void **state)
         assert_int_equal(end_offset(), end);
     }
     close_cluster();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_after_loss_exceeds_a_lost_skip_with_any_clock),
-        cmocka_unit_test(test_later_loss_lands_higher_after_a_clock_was_ahead),
-        cmocka_unit_test(test_fetch_inside_a_skip_continues_with_the_first_new_record),
-        cmocka_unit_test(test_kafka_offset_of_a_group_passes_a_skip_only_after_all_earlier_records),
-        cmocka_unit_test(test_fetch_of_kafka_go_passes_removed_megabytes_and_a_skip),
-        cmocka_unit_test(test_reader_that_has_missed_nothing_outlasts_the_deletion_of_a_skip),
-        cmocka_unit_test(test_lag_shift_and_last_records_omit_a_skip),
-        cmocka_unit_test(test_group_without_a_commit_gets_the_start_only_of_an_empty_partition),
-        cmocka_unit_test(test_group_gets_the_start_despite_a_partition_without_a_leader_and_a_restart),
-        cmocka_unit_test(test_offsets_topic_that_ends_with_a_skip_can_be_translated),
-        cmocka_unit_test(test_backward_reads_cross_a_skip_in_one_request),
-        cmocka_unit_test(test_attached_queues_count_exactly_across_skips),
-        cmocka_unit_test(test_removal_across_a_skip_counts_only_records),
-        cmocka_unit_test(test_length_limit_of_a_queue_with_one_replica_omits_a_skip),
-        cmocka_unit_test(test_each_loss_after_a_takeover_makes_one_small_jump),
-        cmocka_unit_test(test_compaction_and_a_moved_replica_keep_the_skips),
-        cmocka_unit_test(test_later_topic_starts_at_the_floor_and_skips_again_on_a_lost_disk),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,13 +11,11 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 extern struct local_nodes cluster;
 extern struct amqp_client amqp;

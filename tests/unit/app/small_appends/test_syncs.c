@@ -128,21 +128,18 @@ static void check_load(const struct load *load)
     assert_in_range(many.creations_per_s, 0, CREATIONS_PER_S_MAX);
 }
 
-static void test_syncs_do_not_follow_partitions(void **state)
+TEST(test_syncs_do_not_follow_partitions)
 {
-    (void)state;
     check_load(&partitions);
 }
 
-static void test_syncs_do_not_follow_queues(void **state)
+TEST(test_syncs_do_not_follow_queues)
 {
-    (void)state;
     check_load(&queues);
 }
 
-static void test_sabotaged_checkpoints_exceed_both_limits(void **state)
+TEST(test_sabotaged_checkpoints_exceed_both_limits)
 {
-    (void)state;
     struct counts few = measure(&partitions, size.few_logs, SABOTAGE_WAL_CHECKPOINTS_BY_AGE);
     struct counts many = measure(&partitions, size.many_logs, SABOTAGE_WAL_CHECKPOINTS_BY_AGE);
     assert_true(many.syncs > few.syncs * 3 / 2);
@@ -193,9 +190,8 @@ static struct burst measure_burst(unsigned logs, enum sabotage sabotage)
     return most;
 }
 
-static void test_appends_of_a_frame_share_their_system_calls(void **state)
+TEST(test_appends_of_a_frame_share_their_system_calls)
 {
-    (void)state;
     for (unsigned logs = 10; logs <= 1000; logs *= 10) {
         struct burst b = measure_burst(logs, SABOTAGE_NONE);
         assert_in_range(b.syncs, 1, BURST_SYNCS_MAX);
@@ -204,25 +200,17 @@ static void test_appends_of_a_frame_share_their_system_calls(void **state)
     }
 }
 
-static void test_sabotaged_frames_exceed_all_limits(void **state)
+TEST(test_sabotaged_frames_exceed_all_limits)
 {
-    (void)state;
     struct burst b = measure_burst(100, SABOTAGE_WAL_FRAME_UNSHARED);
     assert_true(b.syncs > BURST_SYNCS_MAX && b.writes > BURST_SYNCS_MAX && b.sends > BURST_SENDS_MAX);
 }
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_syncs_do_not_follow_partitions),
-        cmocka_unit_test(test_syncs_do_not_follow_queues),
-        cmocka_unit_test(test_appends_of_a_frame_share_their_system_calls),
-        cmocka_unit_test(test_sabotaged_checkpoints_exceed_both_limits),
-        cmocka_unit_test(test_sabotaged_frames_exceed_all_limits),
-    };
     if (argc > 1 && strcmp(argv[1], "--long") == 0)
         size = (struct size){NODES, 100, 10000, 100, 300};
     if (!SABOTAGE_IS_BUILT)
         cmocka_set_skip_filter("test_sabotaged_*");
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -251,29 +251,25 @@ static uint64_t wait_during_background_work(unsigned core_count, enum sabotage s
     return close_cluster();
 }
 
-static void test_appends_pass_all_background_work(void **state)
+TEST(test_appends_pass_all_background_work)
 {
-    (void)state;
     assert_int_equal(wait_during_background_work(1, SABOTAGE_NONE), SYNCS_MAX);
 }
 
-static void test_appends_pass_all_background_work_of_two_cores(void **state)
+TEST(test_appends_pass_all_background_work_of_two_cores)
 {
-    (void)state;
     assert_int_equal(wait_during_background_work(2, SABOTAGE_NONE), SYNCS_MAX);
 }
 
-static void test_sabotaged_roll_delays_an_append(void **state)
+TEST(test_sabotaged_roll_delays_an_append)
 {
-    (void)state;
     assert_true(wait_during_background_work(1, SABOTAGE_WAL_ROLL_BLOCKS) > SYNCS_MAX);
 }
 
 /* ---- other causes ---- */
 
-static void test_appends_that_queue_up_behind_a_sync_share_the_next(void **state)
+TEST(test_appends_that_queue_up_behind_a_sync_share_the_next)
 {
-    (void)state;
     open_cluster(1, SABOTAGE_NONE);
     slow_down();
     measure(produce_many, "other");
@@ -282,9 +278,8 @@ static void test_appends_that_queue_up_behind_a_sync_share_the_next(void **state
 
 /* The search for a duplicate reads files, so it needs a worker. It must not wait for the syncs of the index.
  */
-static void test_publishes_pass_the_indexing_of_ids(void **state)
+TEST(test_publishes_pass_the_indexing_of_ids)
 {
-    (void)state;
     open_cluster(1, SABOTAGE_NONE);
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_env(&cluster, i)->small_thresholds = 1u << THRESHOLD_ID_CHUNK;
@@ -327,9 +322,8 @@ static void propose_chunk_and_publish(const char *queue)
     id_ring_clear(&ids);
 }
 
-static void test_publish_shares_a_frame_with_a_chunk_of_ids(void **state)
+TEST(test_publish_shares_a_frame_with_a_chunk_of_ids)
 {
-    (void)state;
     open_cluster(1, SABOTAGE_NONE);
     create_logs();
     slow_down();
@@ -355,31 +349,19 @@ static uint64_t wait_after_restart(enum sabotage sabotage)
     return close_cluster();
 }
 
-static void test_first_append_after_a_restart_needs_no_journal(void **state)
+TEST(test_first_append_after_a_restart_needs_no_journal)
 {
-    (void)state;
     assert_int_equal(wait_after_restart(SABOTAGE_NONE), SYNCS_MAX);
 }
 
-static void test_sabotaged_incarnation_delays_an_append(void **state)
+TEST(test_sabotaged_incarnation_delays_an_append)
 {
-    (void)state;
     assert_true(wait_after_restart(SABOTAGE_WAL_INCARNATION_LATE) > SYNCS_MAX);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_appends_pass_all_background_work),
-        cmocka_unit_test(test_appends_pass_all_background_work_of_two_cores),
-        cmocka_unit_test(test_appends_that_queue_up_behind_a_sync_share_the_next),
-        cmocka_unit_test(test_publishes_pass_the_indexing_of_ids),
-        cmocka_unit_test(test_publish_shares_a_frame_with_a_chunk_of_ids),
-        cmocka_unit_test(test_first_append_after_a_restart_needs_no_journal),
-        cmocka_unit_test(test_sabotaged_roll_delays_an_append),
-        cmocka_unit_test(test_sabotaged_incarnation_delays_an_append),
-    };
     if (!SABOTAGE_IS_BUILT)
         cmocka_set_skip_filter("test_sabotaged_*");
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

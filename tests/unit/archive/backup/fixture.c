@@ -43,9 +43,8 @@ void close_cluster(void)
     local_nodes_close(cluster);
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
-    (void)state;
     store = sim_bucket_create();
     catalog_init(&catalog);
     open_cluster(unit_seed());
@@ -54,9 +53,8 @@ int set_up(void **state)
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     sim_thaw_all(cluster->sim);
     close_cluster();
     sim_bucket_destroy(store);

@@ -6,11 +6,9 @@
 #include "node/archive/catalog/history.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, INTERVAL_MS = 500, WINDOW_MS = 8000, SETTLE_MS = 6 * INTERVAL_MS, PENDING = 1 };
 
@@ -39,7 +37,5 @@ void on_changed(struct cluster_op *op);
 /* Checks that the backup writes no cut and raises its alert, until the operator restarts it. */
 void assert_awaits_restart(const char *failure);
 void lose_all_cuts(void);
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 #endif

@@ -4,10 +4,11 @@
 #include "node/env/thresholds.h"
 #include "tests/unit/archive/backup/fixture.h"
 
-static void test_damaged_earlier_cut_makes_next_controller_start_over(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_damaged_earlier_cut_makes_next_controller_start_over)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     do {
         produce_to("t", topic_id, 0);
         run_ms(INTERVAL_MS);
@@ -23,9 +24,8 @@ static void test_damaged_earlier_cut_makes_next_controller_start_over(void **sta
     assert_true(archived_records(INT64_MAX, false) > 0);
 }
 
-static void test_emptied_bucket_stops_backup_until_restart(void **state)
+TEST(test_emptied_bucket_stops_backup_until_restart)
 {
-    (void)state;
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
     lose_all_cuts();
@@ -144,25 +144,22 @@ static void check_loss_in_earlier_chain(void)
     expect_true_window("listRestorePoints");
 }
 
-static void test_lost_oldest_cuts_fail_verification_and_cause_no_cuts(void **state)
+TEST(test_lost_oldest_cuts_fail_verification_and_cause_no_cuts)
 {
-    (void)state;
     lose_cuts(1, write_two_chains() + 1);
     check_loss_in_earlier_chain();
 }
 
-static void test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts(void **state)
+TEST(test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts)
 {
-    (void)state;
     uint64_t full_cut = write_two_chains();
     lose_cuts(full_cut + 1, full_cut + 2);
     check_loss_in_earlier_chain();
 }
 
-static void test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts(void **state)
+TEST(test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     write_two_chains();
     catalog_clear(&catalog);
     assert_int_equal(load_restore_point(INT64_MAX, false), 0);
@@ -173,17 +170,15 @@ static void test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts(void **state)
     expect_passes_without_cuts();
 }
 
-static void test_cuts_lost_before_first_listing_shorten_window(void **state)
+TEST(test_cuts_lost_before_first_listing_shorten_window)
 {
-    (void)state;
     lose_cuts(1, write_two_chains() + 1);
     restart_nodes();
     expect_true_window("getBackup");
 }
 
-static void test_cuts_swept_under_shorter_window_pass_verification(void **state)
+TEST(test_cuts_swept_under_shorter_window_pass_verification)
 {
-    (void)state;
     produce_to("t", topic_id, 0);
     run_ms(2 * WINDOW_MS);
     lengthen_window();
@@ -192,22 +187,19 @@ static void test_cuts_swept_under_shorter_window_pass_verification(void **state)
     expect_verification("passed");
 }
 
-static void test_lost_start_of_newest_chain_is_damage_for_a_window(void **state)
+TEST(test_lost_start_of_newest_chain_is_damage_for_a_window)
 {
-    (void)state;
     check_loss_of_oldest_cuts(false);
 }
 
-static void test_lost_oldest_chains_are_damage_for_a_window(void **state)
+TEST(test_lost_oldest_chains_are_damage_for_a_window)
 {
-    (void)state;
     check_loss_of_oldest_cuts(true);
 }
 
-static void test_lost_section_is_reported_and_replaced_by_a_full_cut(void **state)
+TEST(test_lost_section_is_reported_and_replaced_by_a_full_cut)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     lengthen_window();
     for (unsigned i = 0; i < NODES; i++)
         cluster->nodes[i]->env->small_thresholds = 1u << THRESHOLD_ARCHIVE;
@@ -226,21 +218,4 @@ static void test_lost_section_is_reported_and_replaced_by_a_full_cut(void **stat
     assert_true(list->n_damage == 1 && list->damage[0]->replaced_cut != 0);
     assert_string_equal(list->damage[0]->name, name);
     assert_int_equal(archived_records(INT64_MAX, false), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_damaged_earlier_cut_makes_next_controller_start_over),
-        TEST(test_emptied_bucket_stops_backup_until_restart),
-        TEST(test_lost_start_of_newest_chain_is_damage_for_a_window),
-        TEST(test_lost_oldest_chains_are_damage_for_a_window),
-        TEST(test_lost_oldest_cuts_fail_verification_and_cause_no_cuts),
-        TEST(test_lost_adjacent_cuts_fail_verification_and_cause_no_cuts),
-        TEST(test_lost_cut_after_corrupt_oldest_cut_causes_no_cuts),
-        TEST(test_cuts_lost_before_first_listing_shorten_window),
-        TEST(test_cuts_swept_under_shorter_window_pass_verification),
-        TEST(test_lost_section_is_reported_and_replaced_by_a_full_cut),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

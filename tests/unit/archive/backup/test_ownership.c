@@ -4,9 +4,10 @@
 #include "tests/unit/archive/backup/fixture.h"
 #include "tests/unit/seed.h"
 
-static void test_second_cluster_on_prefix_writes_nothing(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_second_cluster_on_prefix_writes_nothing)
 {
-    (void)state;
     close_cluster();
     uint64_t objects = sim_bucket_counts(store).objects;
     open_cluster(unit_seed() + 1);
@@ -16,9 +17,8 @@ static void test_second_cluster_on_prefix_writes_nothing(void **state)
     assert_int_equal(sim_bucket_counts(store).objects, objects);
 }
 
-static void test_store_that_ignores_conditions_is_not_used(void **state)
+TEST(test_store_that_ignores_conditions_is_not_used)
 {
-    (void)state;
     close_cluster();
     sim_bucket_destroy(store);
     store = sim_bucket_create();
@@ -67,9 +67,8 @@ static void check_rejected_and_untouched(uint32_t format, uint32_t feature_level
     sim_bucket_destroy(before);
 }
 
-static void test_new_url_begins_new_archive(void **state)
+TEST(test_new_url_begins_new_archive)
 {
-    (void)state;
     lose_all_cuts();
     for (unsigned i = 0; i < NODES; i++)
         strcat(cluster->configs[i].archive.url, "&region=other");
@@ -77,10 +76,9 @@ static void test_new_url_begins_new_archive(void **state)
     assert_true(backup_is_current(service(0)->backup));
 }
 
-static void test_node_with_another_archive_uploads_nothing(void **state)
+TEST(test_node_with_another_archive_uploads_nothing)
 {
     uint8_t id[16];
-    (void)state;
     struct sim_bucket *other = sim_bucket_create();
     unsigned odd = cluster_controller(service(0)->cluster) == 3 ? 1 : 2;
     local_nodes_stop_node(cluster, odd, true);
@@ -96,10 +94,9 @@ static void test_node_with_another_archive_uploads_nothing(void **state)
     sim_bucket_destroy(other);
 }
 
-static void test_node_that_loses_archive_uploads_nothing(void **state)
+TEST(test_node_that_loses_archive_uploads_nothing)
 {
     uint8_t id[16];
-    (void)state;
     struct sim_bucket *unmounted = sim_bucket_create();
     unsigned odd = cluster_controller(service(0)->cluster) == 3 ? 1 : 2;
     create_topic(&client, "spread", NODES, 1, id);
@@ -117,10 +114,9 @@ static void test_node_that_loses_archive_uploads_nothing(void **state)
     sim_bucket_destroy(unmounted);
 }
 
-static void test_controller_that_loses_archive_has_no_restore_point(void **state)
+TEST(test_controller_that_loses_archive_has_no_restore_point)
 {
     uint8_t id[16];
-    (void)state;
     struct sim_bucket *unmounted = sim_bucket_create();
     unsigned controller = cluster_controller(service(0)->cluster) - 1;
     create_topic(&client, "spread", NODES, 1, id);
@@ -161,10 +157,9 @@ static enum cluster_role role(void)
     return metadata_archive(cluster_metadata(service(0)->cluster))->role;
 }
 
-static void test_primary_that_cannot_write_sees_promotion(void **state)
+TEST(test_primary_that_cannot_write_sees_promotion)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.ignores_conditions = true});
     restart_nodes();
     assert_non_null(strstr(status()->failure, "conditional"));
@@ -173,10 +168,9 @@ static void test_primary_that_cannot_write_sees_promotion(void **state)
     assert_int_equal(role(), ROLE_SUPERSEDED);
 }
 
-static void test_one_bad_read_does_not_override_promotion(void **state)
+TEST(test_one_bad_read_does_not_override_promotion)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     run_ms(SETTLE_MS);
     assert_true(sim_bucket_corrupt(store, promote_standby(name), 100));
     run_ms(INTERVAL_MS + 100);
@@ -185,18 +179,16 @@ static void test_one_bad_read_does_not_override_promotion(void **state)
     assert_int_equal(role(), ROLE_SUPERSEDED);
 }
 
-static void test_damaged_promotion_is_not_overridden(void **state)
+TEST(test_damaged_promotion_is_not_overridden)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     run_ms(SETTLE_MS);
     assert_true(sim_bucket_corrupt(store, promote_standby(name), 100));
     assert_awaits_restart("may be the promotion");
 }
 
-static void test_node_stops_during_listing(void **state)
+TEST(test_node_stops_during_listing)
 {
-    (void)state;
     client_close(&client);
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
     for (unsigned i = 0; i < 2; i++) {
@@ -211,10 +203,9 @@ static void test_node_stops_during_listing(void **state)
     local_nodes_connect(cluster, 0, &client);
 }
 
-static void test_promotion_does_not_hide_stale_cut(void **state)
+TEST(test_promotion_does_not_hide_stale_cut)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     lose_only_replica();
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
@@ -236,17 +227,15 @@ static void set_role(enum cluster_role role)
     assert_int_equal(result, 0);
 }
 
-static void test_demotion_is_canceled_although_partition_has_no_leader(void **state)
+TEST(test_demotion_is_canceled_although_partition_has_no_leader)
 {
-    (void)state;
     lose_only_replica();
     set_role(ROLE_RESUMING);
     produce_to("t", topic_id, 0);
 }
 
-static void test_final_restore_point_waits_for_node_that_missed_demotion(void **state)
+TEST(test_final_restore_point_waits_for_node_that_missed_demotion)
 {
-    (void)state;
     local_nodes_stop_node(cluster, 2, true);
     set_role(ROLE_DEMOTED);
     assert_false(status()->is_final);
@@ -255,36 +244,12 @@ static void test_final_restore_point_waits_for_node_that_missed_demotion(void **
     assert_true(status()->is_final);
 }
 
-static void test_archive_of_other_format_is_rejected_and_left_untouched(void **state)
+TEST(test_archive_of_other_format_is_rejected_and_left_untouched)
 {
-    (void)state;
     check_rejected_and_untouched(ARCHIVE_FORMAT + 1, FEATURE_LEVEL_MIN, "format of another version");
 }
 
-static void test_archive_of_higher_level_is_rejected_and_left_untouched(void **state)
+TEST(test_archive_of_higher_level_is_rejected_and_left_untouched)
 {
-    (void)state;
     check_rejected_and_untouched(ARCHIVE_FORMAT, UINT32_MAX, "upgrade this cluster");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_second_cluster_on_prefix_writes_nothing),
-        TEST(test_archive_of_other_format_is_rejected_and_left_untouched),
-        TEST(test_store_that_ignores_conditions_is_not_used),
-        TEST(test_promotion_does_not_hide_stale_cut),
-        TEST(test_demotion_is_canceled_although_partition_has_no_leader),
-        TEST(test_final_restore_point_waits_for_node_that_missed_demotion),
-        TEST(test_new_url_begins_new_archive),
-        TEST(test_damaged_promotion_is_not_overridden),
-        TEST(test_node_with_another_archive_uploads_nothing),
-        TEST(test_node_that_loses_archive_uploads_nothing),
-        TEST(test_controller_that_loses_archive_has_no_restore_point),
-        TEST(test_primary_that_cannot_write_sees_promotion),
-        TEST(test_one_bad_read_does_not_override_promotion),
-        TEST(test_node_stops_during_listing),
-        TEST(test_archive_of_higher_level_is_rejected_and_left_untouched),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,11 @@
 #include "proto/util/minmax.h"
 #include "tests/unit/archive/backup/fixture.h"
 
-static void test_each_time_finds_newest_restore_point_before_it(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_each_time_finds_newest_restore_point_before_it)
 {
     int64_t times_ms[5];
-    (void)state;
     for (unsigned i = 0; i < 5; i++) {
         produce_to("t", topic_id, 0);
         run_ms(2 * INTERVAL_MS);
@@ -19,10 +20,9 @@ static void test_each_time_finds_newest_restore_point_before_it(void **state)
     assert_int_equal(load_restore_point(1, false), ERR_NOT_FOUND);
 }
 
-static void test_idle_cluster_only_lists_and_is_not_behind(void **state)
+TEST(test_idle_cluster_only_lists_and_is_not_behind)
 {
     enum { ROUNDS = 20 };
-    (void)state;
     run_ms(3 * WINDOW_MS);
     struct sim_bucket_counts before = sim_bucket_counts(store);
     run_ms(ROUNDS * INTERVAL_MS);
@@ -34,10 +34,9 @@ static void test_idle_cluster_only_lists_and_is_not_behind(void **state)
         assert_in_range(backup_lag_ms(service(i)->backup), 0, 2 * INTERVAL_MS);
 }
 
-static void test_many_partitions_share_one_object_per_node(void **state)
+TEST(test_many_partitions_share_one_object_per_node)
 {
     uint8_t id[16];
-    (void)state;
     create_topic(&client, "many", 60, NODES, id);
     run_ms(SETTLE_MS);
     uint64_t puts = sim_bucket_counts(store).puts, cuts = status()->restore_point;
@@ -74,21 +73,18 @@ static unsigned count_upload_steps(uint32_t interval_ms)
     return steps;
 }
 
-static void test_upload_reads_in_small_steps(void **state)
+TEST(test_upload_reads_in_small_steps)
 {
-    (void)state;
     assert_in_range(count_upload_steps(INTERVAL_MS), 13, 22);
 }
 
-static void test_upload_short_of_time_reads_in_large_steps(void **state)
+TEST(test_upload_short_of_time_reads_in_large_steps)
 {
-    (void)state;
     assert_in_range(count_upload_steps(40), 2, 8);
 }
 
-static void test_outage_delays_only_backup_and_leaves_gap(void **state)
+TEST(test_outage_delays_only_backup_and_leaves_gap)
 {
-    (void)state;
     int64_t began_ms = now_ms();
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
     for (unsigned i = 0; i < 20; i++) {
@@ -107,9 +103,8 @@ static void test_outage_delays_only_backup_and_leaves_gap(void **state)
     assert_int_equal(archived_records(INT64_MAX, false), 20);
 }
 
-static void test_partition_without_leader_makes_cuts_stale(void **state)
+TEST(test_partition_without_leader_makes_cuts_stale)
 {
-    (void)state;
     lose_only_replica();
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
@@ -122,10 +117,9 @@ static void test_partition_without_leader_makes_cuts_stale(void **state)
     assert_int_equal(archived_records(INT64_MAX, false), 1);
 }
 
-static void test_healthy_partitions_are_archived_and_swept_beside_stale_one(void **state)
+TEST(test_healthy_partitions_are_archived_and_swept_beside_stale_one)
 {
     enum { ROUNDS = 3 * WINDOW_MS / INTERVAL_MS };
-    (void)state;
     lose_only_replica();
     int64_t lost_ms = status()->confirmed_ms;
     for (unsigned i = 0; i < ROUNDS; i++) {
@@ -146,9 +140,8 @@ static void test_healthy_partitions_are_archived_and_swept_beside_stale_one(void
     assert_int_equal(archived_records(INT64_MAX, false), ROUNDS);
 }
 
-static void test_stale_window_leaves_no_restore_point_in_status(void **state)
+TEST(test_stale_window_leaves_no_restore_point_in_status)
 {
-    (void)state;
     lose_only_replica();
     produce_to("t", topic_id, 0);
     run_ms(3 * WINDOW_MS);
@@ -163,11 +156,10 @@ static void test_stale_window_leaves_no_restore_point_in_status(void **state)
     assert_true(status()->oldest_ms >= back_ms);
 }
 
-static void test_stale_repair_leaves_restore_point_damaged(void **state)
+TEST(test_stale_repair_leaves_restore_point_damaged)
 {
     char name[BUCKET_NAME_SIZE];
     archive_damage damage = FLOTILLA__ARCHIVE__DAMAGE__INIT;
-    (void)state;
     for (unsigned i = 0; i < NODES; i++)
         cluster->nodes[i]->config.archive.window_ms = 100 * WINDOW_MS;
     lose_only_replica();
@@ -184,9 +176,8 @@ static void test_stale_repair_leaves_restore_point_damaged(void **state)
     assert_true(catalog.header->stale->doubts_restore_point);
 }
 
-static void test_last_copy_of_stale_partition_outlives_window(void **state)
+TEST(test_last_copy_of_stale_partition_outlives_window)
 {
-    (void)state;
     lose_only_replica();
     assert_int_equal(client_run(&client, NULL, "restartBackup", "{}"), 0);
     for (unsigned i = 0; i < 6; i++) {
@@ -197,10 +188,9 @@ static void test_last_copy_of_stale_partition_outlives_window(void **state)
     assert_int_equal(archived_records(INT64_MAX, false), 0);
 }
 
-static void test_leaderless_partition_is_stale_unless_survivor_ends_with_archive(void **state)
+TEST(test_leaderless_partition_is_stale_unless_survivor_ends_with_archive)
 {
     uint8_t id[16];
-    (void)state;
     create_topic(&client, "pairs", NODES, 2, id);
     run_ms(SETTLE_MS);
     local_nodes_kill_node(cluster, 2);
@@ -258,7 +248,7 @@ static void check_slowness(const struct slowness *s)
     run_ms(4 * SETTLE_MS);
 }
 
-static void test_slow_nodes_neither_stop_restore_points_nor_hold_others(void **state)
+TEST(test_slow_nodes_neither_stop_restore_points_nor_hold_others)
 {
     static const struct slowness cases[] = {
         {"a slow node", 2, 600, 0, 1, 6000},           {"a slow controller", 1, 150, 0, 1, 6000},
@@ -266,7 +256,6 @@ static void test_slow_nodes_neither_stop_restore_points_nor_hold_others(void **s
         {"all nodes stall", 7, 0, 400, 50, 15000},
     };
     uint8_t id[16];
-    (void)state;
     create_topic(&client, "single", NODES, 1, id);
     for (unsigned i = 0; i < NODES; i++)
         cluster->configs[i].election_timeout_ms = 1000; /* A shorter one elects no controller here. */
@@ -275,19 +264,17 @@ static void test_slow_nodes_neither_stop_restore_points_nor_hold_others(void **s
         check_slowness(&cases[i]);
 }
 
-static void test_frozen_node_that_leads_nothing_lengthens_no_hold(void **state)
+TEST(test_frozen_node_that_leads_nothing_lengthens_no_hold)
 {
-    (void)state;
     check_slowness(&(struct slowness){"a frozen node", 2, 0, 60000, 1, 5000});
 }
 
-static void test_deleted_topic_leaves_bucket_after_window(void **state)
+TEST(test_deleted_topic_leaves_bucket_after_window)
 {
     enum { RECORDS = 20000 };
     struct client c;
     int result = PENDING;
     struct cluster_op op = {.data = &result};
-    (void)state;
     uint64_t empty_bytes = sim_bucket_counts(store).stored_bytes;
     local_nodes_connect(cluster, find_leader(&client, "t", 0, 0) - 1, &c);
     assert_int_equal(produce(&c, topic_id, 0, "r", RECORDS, -1, NULL), 0);
@@ -302,10 +289,9 @@ static void test_deleted_topic_leaves_bucket_after_window(void **state)
     assert_int_equal(load_restore_point(INT64_MAX, false), 0);
 }
 
-static void test_disputed_clock_dates_no_restore_point_ahead(void **state)
+TEST(test_disputed_clock_dates_no_restore_point_ahead)
 {
     enum { MINUTE_MS = 60000, DAY_MS = 24 * 60 * MINUTE_MS };
-    (void)state;
     uint64_t restore_point = status()->restore_point;
     sim_host_step_wall_clock(cluster->hosts[1], -MINUTE_MS);
     sim_host_step_wall_clock(cluster->hosts[2], DAY_MS);
@@ -325,9 +311,8 @@ static void reset_time(int64_t by_ms)
     restart_nodes();
 }
 
-static void test_clocks_far_ahead_expire_no_restore_point(void **state)
+TEST(test_clocks_far_ahead_expire_no_restore_point)
 {
-    (void)state;
     int64_t empty_ms = now_ms();
     for (unsigned i = 0; i < 2; i++) {
         run_ms(WINDOW_MS / 8);
@@ -340,10 +325,9 @@ static void test_clocks_far_ahead_expire_no_restore_point(void **state)
     assert_int_equal(load_restore_point(empty_ms, false), ERR_NOT_FOUND);
 }
 
-static void test_cut_from_future_hides_no_outage(void **state)
+TEST(test_cut_from_future_hides_no_outage)
 {
     enum { DAY_MS = 24 * 3600 * 1000 };
-    (void)state;
     reset_time(DAY_MS);
     produce_to("t", topic_id, 0);
     run_ms(SETTLE_MS);
@@ -357,29 +341,4 @@ static void test_cut_from_future_hides_no_outage(void **state)
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
     run_ms(2 * SETTLE_MS);
     assert_in_range(backup_lag_ms(service(0)->backup), 2 * SETTLE_MS - INTERVAL_MS, 3 * SETTLE_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_each_time_finds_newest_restore_point_before_it),
-        TEST(test_idle_cluster_only_lists_and_is_not_behind),
-        TEST(test_many_partitions_share_one_object_per_node),
-        TEST(test_upload_reads_in_small_steps),
-        TEST(test_upload_short_of_time_reads_in_large_steps),
-        TEST(test_outage_delays_only_backup_and_leaves_gap),
-        TEST(test_partition_without_leader_makes_cuts_stale),
-        TEST(test_healthy_partitions_are_archived_and_swept_beside_stale_one),
-        TEST(test_stale_window_leaves_no_restore_point_in_status),
-        TEST(test_stale_repair_leaves_restore_point_damaged),
-        TEST(test_last_copy_of_stale_partition_outlives_window),
-        TEST(test_leaderless_partition_is_stale_unless_survivor_ends_with_archive),
-        TEST(test_slow_nodes_neither_stop_restore_points_nor_hold_others),
-        TEST(test_frozen_node_that_leads_nothing_lengthens_no_hold),
-        TEST(test_deleted_topic_leaves_bucket_after_window),
-        TEST(test_disputed_clock_dates_no_restore_point_ahead),
-        TEST(test_clocks_far_ahead_expire_no_restore_point),
-        TEST(test_cut_from_future_hides_no_outage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -226,11 +226,10 @@ void restart_nodes(struct local_nodes *c)
     }
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
     struct client client;
     uint8_t id[16];
-    (void)state;
     seed = unit_seed();
     store = sim_bucket_create();
     open_cluster(&primary, 3, NULL);
@@ -251,9 +250,8 @@ int set_up_cores(void **state)
     return set_up(state);
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     cores = 1;
     json_decref(records);
     close_cluster(&primary);

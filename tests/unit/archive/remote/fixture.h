@@ -8,12 +8,10 @@
 #include "node/bucket/bucket.h"
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Unlike a directory, a prefix is shared. */
 #define OWN_PREFIX "s3://backups/shop/own?endpoint=http://bucket.test"
@@ -66,7 +64,5 @@ int set_up(void **state);
 int set_up_cores(void **state);
 int tear_down(void **state);
 int copy_topic(struct local_nodes *c, int64_t at_ms);
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 #endif

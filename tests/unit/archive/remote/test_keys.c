@@ -49,9 +49,10 @@ static void expect_only_new_key(void)
     expect_history(&primary, "t");
 }
 
-static void test_restart_encrypts_again_and_repairs_a_bad_write(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+LONG_TEST(test_restart_encrypts_again_and_repairs_a_bad_write)
 {
-    (void)state;
     struct objects before = remote_objects();
     set_all_keys(OLD_KEY NEW_KEY);
     set_all_keys(NEW_KEY OLD_KEY);
@@ -79,9 +80,8 @@ static void await_no_spares(struct local_nodes *c)
         assert_true(minutes < 12);
 }
 
-static void test_bad_write_before_crash_is_repaired_while_the_node_is_down(void **state)
+TEST(test_bad_write_before_crash_is_repaired_while_the_node_is_down)
 {
-    (void)state;
     struct objects before = remote_objects();
     unsigned killed = interrupt_encryption(&before);
     assert_true(sim_bucket_lose(store, before.names[0]));
@@ -91,9 +91,8 @@ static void test_bad_write_before_crash_is_repaired_while_the_node_is_down(void 
     assert_int_equal(count_objects("spare/"), 1);
 }
 
-static void test_bad_write_that_arrives_after_the_next_pass_is_repaired(void **state)
+LONG_TEST(test_bad_write_that_arrives_after_the_next_pass_is_repaired)
 {
-    (void)state;
     struct objects before = remote_objects();
     revive(&primary, interrupt_encryption(&before));
     WAIT(&primary, is_independent(&primary));
@@ -135,21 +134,18 @@ static void adopt_from_spare(bool of_page)
     expect_history(&host, "t");
 }
 
-static void test_restore_adopts_spare_of_chunk(void **state)
+LONG_TEST(test_restore_adopts_spare_of_chunk)
 {
-    (void)state;
     adopt_from_spare(false);
 }
 
-static void test_restore_adopts_spare_of_page(void **state)
+LONG_TEST(test_restore_adopts_spare_of_page)
 {
-    (void)state;
     adopt_from_spare(true);
 }
 
-static void test_promoted_standby_repairs_bad_write(void **state)
+LONG_TEST(test_promoted_standby_repairs_bad_write)
 {
-    (void)state;
     lose_site_after_bad_write(false, NULL);
     succeed(&host, "startStandby", "{}");
     run_ms(&host, SETTLE_MS);
@@ -159,9 +155,8 @@ static void test_promoted_standby_repairs_bad_write(void **state)
     await_no_spares(&host);
 }
 
-static void test_spare_of_deleted_topic_is_deleted(void **state)
+LONG_TEST(test_spare_of_deleted_topic_is_deleted)
 {
-    (void)state;
     struct objects before = remote_objects();
     revive(&primary, interrupt_encryption(&before));
     succeed(&primary, "deleteTopic", "{'topic': 't'}");
@@ -170,9 +165,8 @@ static void test_spare_of_deleted_topic_is_deleted(void **state)
     WAIT(&primary, count_objects(REMOTE_FOLDER) == 0);
 }
 
-static void test_old_key_stays_while_a_topic_is_copied(void **state)
+LONG_TEST(test_old_key_stays_while_a_topic_is_copied)
 {
-    (void)state;
     struct objects before = remote_objects();
     set_all_keys(OLD_KEY NEW_KEY);
     set_all_keys(NEW_KEY OLD_KEY);
@@ -192,9 +186,8 @@ static bool is_on_first_core(const char *topic)
     return node == host_of_node(node);
 }
 
-static void test_cores_copy_encrypt_and_adopt(void **state)
+LONG_TEST_WITH(test_cores_copy_encrypt_and_adopt, set_up_cores, tear_down)
 {
-    (void)state;
     assert_int_equal(copy_topic(&primary, cluster_time_ms(primary.nodes[0]->cluster)), 0);
     assert_true(is_on_first_core("t") != is_on_first_core("back"));
     open_cluster(&host, 3, OWN_PREFIX);
@@ -214,9 +207,8 @@ static void test_cores_copy_encrypt_and_adopt(void **state)
     expect_history(&host, "back");
 }
 
-static void test_old_key_stays_while_a_node_writes_with_it(void **state)
+LONG_TEST(test_old_key_stays_while_a_node_writes_with_it)
 {
-    (void)state;
     set_all_keys(OLD_KEY NEW_KEY);
     set_all_keys(NEW_KEY OLD_KEY);
     set_keys(&primary, 2, OLD_KEY NEW_KEY);
@@ -225,27 +217,4 @@ static void test_old_key_stays_while_a_node_writes_with_it(void **state)
     assert_true(copy_status_has(&primary, "same first key"));
     set_keys(&primary, 2, NEW_KEY OLD_KEY);
     WAIT(&primary, is_independent(&primary));
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_bad_write_before_crash_is_repaired_while_the_node_is_down),
-    };
-    const struct CMUnitTest long_tests[] = {
-        TEST(test_restart_encrypts_again_and_repairs_a_bad_write),
-        TEST(test_bad_write_that_arrives_after_the_next_pass_is_repaired),
-        TEST(test_restore_adopts_spare_of_chunk),
-        TEST(test_restore_adopts_spare_of_page),
-        TEST(test_promoted_standby_repairs_bad_write),
-        TEST(test_spare_of_deleted_topic_is_deleted),
-        TEST(test_old_key_stays_while_a_topic_is_copied),
-        cmocka_unit_test_setup_teardown(test_cores_copy_encrypt_and_adopt, set_up_cores, tear_down),
-        TEST(test_old_key_stays_while_a_node_writes_with_it),
-    };
-    bool is_long = argc > 1 && strcmp(argv[1], "--long") == 0;
-    if (argc > 1 + is_long)
-        cmocka_set_test_filter(argv[1 + is_long]);
-    return is_long ? cmocka_run_group_tests(long_tests, NULL, NULL)
-                   : cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,9 +20,10 @@ static json_int_t count_damage(struct local_nodes *c)
     return count;
 }
 
-static void test_restore_serves_history_and_adopts_it_after_finish(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_restore_serves_history_and_adopts_it_after_finish)
 {
-    (void)state;
     struct sim_bucket_counts before = sim_bucket_counts(store);
     open_cluster(&host, 1, OWN_ARCHIVE);
     restore_from(&host, source_url);
@@ -39,9 +40,8 @@ static void test_restore_serves_history_and_adopts_it_after_finish(void **state)
     expect_history(&host, "t");
 }
 
-static void test_restore_without_archive_depends_on_source_until_it_gets_one(void **state)
+LONG_TEST(test_restore_without_archive_depends_on_source_until_it_gets_one)
 {
-    (void)state;
     open_cluster(&host, 1, "");
     restore_from(&host, source_url);
     succeed(&host, "finishRestore", "{}");
@@ -56,9 +56,8 @@ static void test_restore_without_archive_depends_on_source_until_it_gets_one(voi
     expect_history(&host, "t");
 }
 
-static void test_rehearsal_with_source_as_its_archive_changes_nothing_there(void **state)
+LONG_TEST(test_rehearsal_with_source_as_its_archive_changes_nothing_there)
 {
-    (void)state;
     struct objects before = remote_objects();
     open_cluster(&host, 3, NULL);
     restore_from(&host, source_url);
@@ -71,9 +70,8 @@ static void test_rehearsal_with_source_as_its_archive_changes_nothing_there(void
 }
 
 /* The second cluster reuses the machine of the first, whose archive is a directory. */
-static void test_restore_of_restored_cluster_inherits_both_archives(void **state)
+LONG_TEST(test_restore_of_restored_cluster_inherits_both_archives)
 {
-    (void)state;
     open_cluster(&host, 1, OWN_ARCHIVE);
     restore_from(&host, source_url);
     run_ms(&host, SETTLE_MS);
@@ -100,11 +98,10 @@ static void keep_largest_data(void *largest, const char *name, const void *bytes
         snprintf(largest, BUCKET_NAME_SIZE, "%s", name);
 }
 
-static void test_left_out_partition_keeps_its_remote_records(void **state)
+LONG_TEST(test_left_out_partition_keeps_its_remote_records)
 {
     char name[BUCKET_NAME_SIZE] = "";
     json_t *page;
-    (void)state;
     write_records(&primary, 40);
     succeed(&primary, "alterTopic", "{'topic': 't', 'settings': {'local.retention.bytes': '1000000'}}");
     succeed(&primary, "produceRecord", "{'topic': 't', 'value': 'lost'}");
@@ -128,9 +125,8 @@ static void test_left_out_partition_keeps_its_remote_records(void **state)
     json_decref(page);
 }
 
-static void test_lost_object_is_named_and_the_others_are_adopted(void **state)
+LONG_TEST(test_lost_object_is_named_and_the_others_are_adopted)
 {
-    (void)state;
     struct objects o = remote_objects();
     struct sim_bucket *intact = sim_bucket_clone(store);
     assert_true(sim_bucket_lose(store, o.names[0]));
@@ -154,10 +150,9 @@ static void test_lost_object_is_named_and_the_others_are_adopted(void **state)
     sim_bucket_destroy(damaged);
 }
 
-static void test_verification_reads_inherited_archive_only_while_it_is_listed(void **state)
+TEST(test_verification_reads_inherited_archive_only_while_it_is_listed)
 {
     char name[2 * BUCKET_NAME_SIZE];
-    (void)state;
     struct objects o = remote_objects();
     open_cluster(&host, 1, OWN_PREFIX);
     restore_from(&host, source_url);
@@ -179,10 +174,9 @@ static bool has_adopted_object(void *data)
     return count_objects("own/" REMOTE_FOLDER) > 0;
 }
 
-static void test_next_controller_completes_adoption_and_replaces_a_bad_write(void **state)
+LONG_TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write)
 {
     char name[2 * BUCKET_NAME_SIZE];
-    (void)state;
     struct objects o = remote_objects();
     open_cluster(&host, 3, OWN_PREFIX);
     restore_from(&host, source_url);
@@ -215,9 +209,8 @@ static void promote(struct local_nodes *standby)
     write_records(standby, RECORDS / 2);
 }
 
-static void test_superseded_primary_keeps_its_records_until_release(void **state)
+LONG_TEST(test_superseded_primary_keeps_its_records_until_release)
 {
-    (void)state;
     open_cluster(&host, 1, NULL);
     succeed(&host, "startStandby", "{}");
     succeed(&host, "promoteStandby", "{}");
@@ -232,9 +225,8 @@ static void test_superseded_primary_keeps_its_records_until_release(void **state
     assert_false(backup_is_claimed(host.nodes[0]->service.backup));
 }
 
-static void test_promoted_standby_does_not_claim_for_uploads_of_old_primary(void **state)
+LONG_TEST(test_promoted_standby_does_not_claim_for_uploads_of_old_primary)
 {
-    (void)state;
     for (unsigned i = 0; i < primary.count; i++)
         primary.nodes[i]->config.archive.interval_ms = 100 * SETTLE_MS;
     run_ms(&primary, SETTLE_MS);
@@ -245,9 +237,8 @@ static void test_promoted_standby_does_not_claim_for_uploads_of_old_primary(void
     assert_int_equal(count_objects("cuts/claim"), 0);
 }
 
-static void test_promotion_and_failback_keep_the_objects(void **state)
+LONG_TEST(test_promotion_and_failback_keep_the_objects)
 {
-    (void)state;
     promote(&host);
     promote(&other);
     run_ms(&other, 30 * SETTLE_MS); /* The sweep runs. */
@@ -261,12 +252,11 @@ static void on_put(struct bucket_req *req, int status)
     *(bool *)req->data = true;
 }
 
-static void test_sweep_after_promotion_deletes_only_what_the_old_primary_added(void **state)
+LONG_TEST(test_sweep_after_promotion_deletes_only_what_the_old_primary_added)
 {
     char name[BUCKET_NAME_SIZE];
     bool is_stored = false;
     struct bucket_req req = {.data = &is_stored};
-    (void)state;
     const struct partition *p = replica(&primary, "t");
     struct remote_object late = {raft_group_term(partition_group(p)),
                                  partition_remote(p).log->sequence + 1000, 1};
@@ -280,9 +270,8 @@ static void test_sweep_after_promotion_deletes_only_what_the_old_primary_added(v
     expect_history(&host, "t");
 }
 
-static void test_standby_drops_what_the_primary_evicts(void **state)
+LONG_TEST(test_standby_drops_what_the_primary_evicts)
 {
-    (void)state;
     open_cluster(&host, 1, NULL);
     succeed(&host, "startStandby", "{}");
     for (unsigned i = 0; i < RECORDS / 5; i++) {
@@ -294,30 +283,4 @@ static void test_standby_drops_what_the_primary_evicts(void **state)
     await_switch(&host);
     expect_history(&host, "t");
     assert_true(partition_local_start_offset(replica(&host, "t")) > RECORDS + RECORDS / 2);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_restore_serves_history_and_adopts_it_after_finish),
-        TEST(test_verification_reads_inherited_archive_only_while_it_is_listed),
-    };
-    const struct CMUnitTest long_tests[] = {
-        TEST(test_restore_without_archive_depends_on_source_until_it_gets_one),
-        TEST(test_rehearsal_with_source_as_its_archive_changes_nothing_there),
-        TEST(test_restore_of_restored_cluster_inherits_both_archives),
-        TEST(test_left_out_partition_keeps_its_remote_records),
-        TEST(test_lost_object_is_named_and_the_others_are_adopted),
-        TEST(test_next_controller_completes_adoption_and_replaces_a_bad_write),
-        TEST(test_superseded_primary_keeps_its_records_until_release),
-        TEST(test_promoted_standby_does_not_claim_for_uploads_of_old_primary),
-        TEST(test_promotion_and_failback_keep_the_objects),
-        TEST(test_sweep_after_promotion_deletes_only_what_the_old_primary_added),
-        TEST(test_standby_drops_what_the_primary_evicts),
-    };
-    bool is_long = argc > 1 && strcmp(argv[1], "--long") == 0;
-    if (argc > 1 + is_long)
-        cmocka_set_test_filter(argv[1 + is_long]);
-    return is_long ? cmocka_run_group_tests(long_tests, NULL, NULL)
-                   : cmocka_run_group_tests(tests, NULL, NULL);
 }

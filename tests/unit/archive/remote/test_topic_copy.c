@@ -4,9 +4,10 @@
 #include "node/remote/remote_log.h"
 #include "tests/unit/archive/remote/fixture.h"
 
-static void test_copy_of_deleted_topic_outlives_its_objects(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_copy_of_deleted_topic_outlives_its_objects)
 {
-    (void)state;
     struct objects original = remote_objects();
     int64_t at_ms = cluster_time_ms(primary.nodes[0]->cluster);
     run_ms(&primary, SETTLE_MS);
@@ -20,10 +21,9 @@ static void test_copy_of_deleted_topic_outlives_its_objects(void **state)
     assert_true(metadata_topic(metadata(&primary), "back")->config.wants_remote_storage);
 }
 
-static void test_copy_of_queue_delivers_its_remote_backlog(void **state)
+LONG_TEST(test_copy_of_queue_delivers_its_remote_backlog)
 {
     json_t *result;
-    (void)state;
     succeed(&primary, "putQueue",
             "{'queue': 'q', 'settings': {'topic': 't', 'start': 'earliest', 'lease': '1h'}}");
     run_ms(&primary, SETTLE_MS);
@@ -42,9 +42,8 @@ static void test_copy_of_queue_delivers_its_remote_backlog(void **state)
     expect_history(&primary, "back");
 }
 
-static void test_copy_without_archive_or_with_lost_object_fails_clearly(void **state)
+TEST(test_copy_without_archive_or_with_lost_object_fails_clearly)
 {
-    (void)state;
     int64_t at_ms = cluster_time_ms(primary.nodes[0]->cluster);
     open_cluster(&host, 1, "");
     assert_int_equal(copy_topic(&host, at_ms), ERR_INVALID_ARGUMENT);
@@ -56,9 +55,8 @@ static void test_copy_without_archive_or_with_lost_object_fails_clearly(void **s
     assert_null(metadata_topic(metadata(&primary), "back"));
 }
 
-static void test_copy_survives_crashes_of_all_nodes(void **state)
+LONG_TEST(test_copy_survives_crashes_of_all_nodes)
 {
-    (void)state;
     size_t before = count_objects(REMOTE_FOLDER);
     slow_down_bucket(100);
     succeed(&primary, "startClone", "{'topic': 't', 'name': 'back'}");
@@ -76,21 +74,4 @@ static void test_copy_survives_crashes_of_all_nodes(void **state)
         assert_true(sim_bucket_lose(store, o.names[i]));
     run_ms(&primary, SETTLE_MS);
     expect_history(&primary, "back");
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_copy_of_deleted_topic_outlives_its_objects),
-        TEST(test_copy_without_archive_or_with_lost_object_fails_clearly),
-    };
-    const struct CMUnitTest long_tests[] = {
-        TEST(test_copy_of_queue_delivers_its_remote_backlog),
-        TEST(test_copy_survives_crashes_of_all_nodes),
-    };
-    bool is_long = argc > 1 && strcmp(argv[1], "--long") == 0;
-    if (argc > 1 + is_long)
-        cmocka_set_test_filter(argv[1 + is_long]);
-    return is_long ? cmocka_run_group_tests(long_tests, NULL, NULL)
-                   : cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -210,10 +210,9 @@ const char *newest_object(const char *folder, char name[BUCKET_NAME_SIZE])
     return name;
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
     struct client client;
-    (void)state;
     seed = unit_seed();
     start_as = START_AS_PRIMARY;
     store = sim_bucket_create();
@@ -225,9 +224,8 @@ int set_up(void **state)
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     close_cluster(&primary);
     close_cluster(&host);
     close_cluster(&other);

@@ -9,12 +9,10 @@
 #include "tests/sim/env/sim_bucket.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { INTERVAL_MS = 500, SETTLE_MS = 6 * INTERVAL_MS, PATIENCE_MS = 120000, PARTITIONS = 3, RECORDS = 20 };
 static const uint64_t ms = 1000000;
@@ -68,7 +66,5 @@ void damage_bulk_records(bool loses);
 void open_standby(struct local_nodes *c, unsigned count);
 /* Only stale cuts have the batch "second". */
 void archive_later_state(void);
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 #endif

@@ -36,9 +36,10 @@ static int64_t primary_reports(const char *operation, const char *field)
     return value;
 }
 
-static void test_restore_points_are_shown_and_selected_by_wall_time(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_restore_points_are_shown_and_selected_by_wall_time)
 {
-    (void)state;
     step_clocks(&primary, SLEEP_MS);
     const int64_t before_ms = wall_ms(&primary);
     archive_batch("second", RECORDS);
@@ -57,9 +58,8 @@ static void test_restore_points_are_shown_and_selected_by_wall_time(void **state
     expect_last_batch(&host, "second", RECORDS);
 }
 
-static void test_restored_records_have_not_aged_by_the_sleep(void **state)
+TEST(test_restored_records_have_not_aged_by_the_sleep)
 {
-    (void)state;
     const int64_t written_ms = wall_ms(&primary);
     step_clocks(&primary, SLEEP_MS);
     archive_batch("second", RECORDS);
@@ -90,9 +90,8 @@ static void test_restored_records_have_not_aged_by_the_sleep(void **state)
 }
 
 /* The cluster sleeps, catches up, and then has clocks that are a day ahead for ten cuts. */
-static void test_timeline_gives_each_cut_its_wall_time_and_back(void **state)
+TEST_WITH(test_timeline_gives_each_cut_its_wall_time_and_back, NULL, NULL)
 {
-    (void)state;
     enum { CUTS = 3000, CUT_MS = 20 * MINUTE_MS };
     static int64_t times_ms[CUTS], walls_ms[CUTS];
     struct timeline storage;
@@ -116,9 +115,8 @@ static void test_timeline_gives_each_cut_its_wall_time_and_back(void **state)
     }
 }
 
-static void test_full_timeline_keeps_its_largest_correction(void **state)
+TEST_WITH(test_full_timeline_keeps_its_largest_correction, NULL, NULL)
 {
-    (void)state;
     const int64_t start_ms = INT64_C(1800000000000);
     struct timeline storage;
     Flotilla__Archive__Header h = FLOTILLA__ARCHIVE__HEADER__INIT;
@@ -129,15 +127,4 @@ static void test_full_timeline_keeps_its_largest_correction(void **state)
     }
     assert_int_equal(h.timeline->n_times_ms, TIMELINE_MARKS_MAX);
     assert_int_equal(timeline_timestamp(h.timeline, start_ms), start_ms + SLEEP_MS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_restore_points_are_shown_and_selected_by_wall_time),
-        TEST(test_restored_records_have_not_aged_by_the_sleep),
-        cmocka_unit_test(test_timeline_gives_each_cut_its_wall_time_and_back),
-        cmocka_unit_test(test_full_timeline_keeps_its_largest_correction),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

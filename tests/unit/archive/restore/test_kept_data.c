@@ -42,9 +42,10 @@ static void expect_refused_promotion(const char *arguments, const char *reason)
     assert_non_null(strstr(status_of(&host).promotion_failure, reason));
 }
 
-static void test_standby_keeps_last_copy_while_backup_starts_over(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_standby_keeps_last_copy_while_backup_starts_over)
 {
-    (void)state;
     open_standby(&host, 1);
     struct sim_bucket *before = sim_bucket_clone(store);
     sim_bucket_each(before, lose_data_object, NULL);
@@ -58,9 +59,8 @@ static void test_standby_keeps_last_copy_while_backup_starts_over(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_standby_keeps_leaderless_partition_that_archive_drops(void **state)
+TEST(test_standby_keeps_leaderless_partition_that_archive_drops)
 {
-    (void)state;
     archive_later_state();
     open_standby(&host, 1);
     unsigned count = count_downloaded_logs();
@@ -76,10 +76,9 @@ static void test_standby_keeps_leaderless_partition_that_archive_drops(void **st
     expect_last_batch(&host, "second", RECORDS);
 }
 
-static void test_standby_keeps_later_state_if_restore_point_is_unreadable(void **state)
+TEST(test_standby_keeps_later_state_if_restore_point_is_unreadable)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     object_of_records(name);
     archive_later_state();
     open_standby(&host, 1);
@@ -118,9 +117,8 @@ static void expect_promotion_with_original_records(void)
     expect_last_batch(&host, "original", RECORDS);
 }
 
-static void test_standby_regains_topic_that_copy_deleted_after_takeover(void **state)
+TEST(test_standby_regains_topic_that_copy_deleted_after_takeover)
 {
-    (void)state;
     let_standby_follow_copy(true);
     succeed(&primary, "takeOverBackup", "{}");
     run_ms(&primary, SETTLE_MS);
@@ -135,9 +133,8 @@ static bool has_released_claim(void *data)
     return sim_bucket_find(store, ARCHIVE_CLAIM) == NULL;
 }
 
-static void test_state_of_copy_does_not_count_during_upload_of_takeover(void **state)
+TEST(test_state_of_copy_does_not_count_during_upload_of_takeover)
 {
-    (void)state;
     let_standby_follow_copy(false);
     const struct backup *backup = primary.nodes[0]->service.backup;
     struct sim_host *cut_off = primary.hosts[cluster_controller(primary.nodes[0]->cluster) % 3];
@@ -154,9 +151,8 @@ static void test_state_of_copy_does_not_count_during_upload_of_takeover(void **s
     expect_promotion_with_original_records();
 }
 
-static void test_standby_keeps_data_and_primary_if_copy_has_written_first(void **state)
+TEST(test_standby_keeps_data_and_primary_if_copy_has_written_first)
 {
-    (void)state;
     open_standby(&host, 1);
     unsigned count = count_downloaded_logs();
     open_copy(&primary);
@@ -175,10 +171,9 @@ static void test_standby_keeps_data_and_primary_if_copy_has_written_first(void *
 }
 
 /* One node cannot read an object that the others have downloaded. */
-static void test_standby_keeps_replicas_that_one_node_cannot_download(void **state)
+TEST(test_standby_keeps_replicas_that_one_node_cannot_download)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     struct sim_bucket *replica = sim_bucket_clone(store);
     assert_true(sim_bucket_lose(replica, object_of_records(name)));
     open_cluster(&host, 3);
@@ -205,10 +200,9 @@ static void change_key_id(const struct slice *object)
     store_be32(object->data + crc_at, crc32c(0, object->data, crc_at));
 }
 
-static void test_object_with_unknown_key_is_not_left_out(void **state)
+TEST(test_object_with_unknown_key_is_not_left_out)
 {
     struct sized_object largest = {0};
-    (void)state;
     write_bulk_records();
     run_ms(&primary, SETTLE_MS);
     sim_bucket_each(store, keep_largest, &largest);
@@ -220,9 +214,8 @@ static void test_object_with_unknown_key_is_not_left_out(void **state)
     assert_non_null(strstr(status_of(&host).obstacle, "key"));
 }
 
-static void test_standby_keeps_partition_whose_newest_object_is_missing(void **state)
+TEST(test_standby_keeps_partition_whose_newest_object_is_missing)
 {
-    (void)state;
     open_standby(&host, 2);
     int64_t restore_point_ms = status_of(&host).restore_point_ms;
     damage_bulk_records(true);
@@ -231,22 +224,4 @@ static void test_standby_keeps_partition_whose_newest_object_is_missing(void **s
     assert_int_equal(restore_at(restore_point_ms), 0);
     await_switch(&host);
     expect_last_batch(&host, "first", 0);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_standby_keeps_last_copy_while_backup_starts_over),
-        TEST(test_standby_keeps_leaderless_partition_that_archive_drops),
-        TEST(test_standby_keeps_later_state_if_restore_point_is_unreadable),
-        TEST(test_standby_regains_topic_that_copy_deleted_after_takeover),
-        TEST(test_state_of_copy_does_not_count_during_upload_of_takeover),
-        TEST(test_standby_keeps_data_and_primary_if_copy_has_written_first),
-        TEST(test_standby_keeps_replicas_that_one_node_cannot_download),
-        TEST(test_object_with_unknown_key_is_not_left_out),
-        TEST(test_standby_keeps_partition_whose_newest_object_is_missing),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -15,9 +15,10 @@
 #include "proto/kafka/migration.h"
 #include "tests/unit/archive/restore/fixture.h"
 
-static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser)
 {
-    (void)state;
     open_cluster(&host, 1);
     succeed(&host, "startStandby", "{}");
     open_copy(&primary);
@@ -40,9 +41,8 @@ static void test_standby_follows_copy_that_takes_over_and_supersedes_loser(void 
     assert_int_equal(append(&primary, "late", 0), ERR_NOT_PRIMARY);
 }
 
-static void test_copy_of_standby_does_not_repeat_its_promotion(void **state)
+TEST(test_copy_of_standby_does_not_repeat_its_promotion)
 {
-    (void)state;
     open_cluster(&host, 1);
     succeed(&host, "startStandby", "{}");
     succeed(&host, "promoteStandby", "{}");
@@ -214,10 +214,9 @@ static const struct {
               {"promotion", lose_by_promotion, LOSS_RESTORE}};
 
 /* Each event loses what the one before it has issued, including the record of that loss. */
-static void test_no_loss_repeats_a_value_that_clients_keep(void **state)
+TEST(test_no_loss_repeats_a_value_that_clients_keep)
 {
     unsigned repeated = 0;
-    (void)state;
     succeed(&primary, "createTopic",
             "{'name': 'migrated', 'partitions': 1, 'settings': {'" MIGRATION_SETTING "': 'true'}}");
     run_ms(&primary, SETTLE_MS);
@@ -269,10 +268,9 @@ static uint64_t skipped(const struct local_nodes *c, const char *name, uint32_t 
         ->offsets;
 }
 
-static void test_repair_of_one_node_moves_only_the_logs_that_depend_on_it(void **state)
+TEST(test_repair_of_one_node_moves_only_the_logs_that_depend_on_it)
 {
     static const enum repair_command commands[] = {REPAIR_ACCEPT_COPY, REPAIR_FORCE_RECOVER};
-    (void)state;
     for (unsigned i = 0; i < 2 * primary.count; i++)
         repair(&primary, i / 2, commands[i % 2]);
     succeed(&primary, "createTopic", "{'name': 'lone', 'partitions': 3, 'replicas': 1}");
@@ -295,9 +293,8 @@ static void test_repair_of_one_node_moves_only_the_logs_that_depend_on_it(void *
 }
 
 /* Node 2 is down, so the logs that it shares with node 1 may have had records on only these two. */
-static void test_repair_beside_a_missing_node_moves_only_the_logs_of_both(void **state)
+TEST(test_repair_beside_a_missing_node_moves_only_the_logs_of_both)
 {
-    (void)state;
     local_nodes_open_simulated(&host, ++seed, 5, NULL);
     run_ms(&host, 3 * SETTLE_MS);
     succeed(&host, "createTopic",
@@ -318,9 +315,8 @@ static void test_repair_beside_a_missing_node_moves_only_the_logs_of_both(void *
 }
 
 /* Three of five voters may have lost metadata, although the first log runs on the other two. */
-static void test_repair_of_a_majority_moves_all_logs_despite_a_witness(void **state)
+TEST(test_repair_of_a_majority_moves_all_logs_despite_a_witness)
 {
-    (void)state;
     local_nodes_open_simulated(&host, ++seed, 5, NULL);
     run_ms(&host, 3 * SETTLE_MS);
     succeed(&host, "createTopic",
@@ -337,7 +333,7 @@ static void test_repair_of_a_majority_moves_all_logs_despite_a_witness(void **st
         assert_true(skipped(&host, "t", i) > 0);
 }
 
-static void test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_continued(void **state)
+TEST(test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_continued)
 {
     for (int continues = 0; continues < 2; continues++) {
         open_copy(&primary);
@@ -360,10 +356,9 @@ static void test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_c
     }
 }
 
-static void test_every_loss_makes_the_chosen_small_jump_once(void **state)
+TEST(test_every_loss_makes_the_chosen_small_jump_once)
 {
     enum { JUMP = 5000 };
-    (void)state;
     run_ms(&primary, SETTLE_MS);
     open_copy(&primary); /* It continues the archive, so that the rollback is noticed. */
     run_ms(&other, 3 * SETTLE_MS);
@@ -390,21 +385,4 @@ static void test_every_loss_makes_the_chosen_small_jump_once(void **state)
         assert_int_equal(skipped(&host, "t", 0), offsets);
         close_cluster(&host);
     }
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_standby_follows_copy_that_takes_over_and_supersedes_loser),
-        TEST(test_copy_of_standby_does_not_repeat_its_promotion),
-        TEST(test_no_loss_repeats_a_value_that_clients_keep),
-        TEST(test_repair_of_one_node_moves_only_the_logs_that_depend_on_it),
-        TEST(test_repair_beside_a_missing_node_moves_only_the_logs_of_both),
-        TEST(test_repair_of_a_majority_moves_all_logs_despite_a_witness),
-        TEST(test_takeover_after_a_rollback_jumps_only_if_the_other_cluster_has_continued),
-        TEST(test_every_loss_makes_the_chosen_small_jump_once),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

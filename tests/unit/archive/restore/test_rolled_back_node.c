@@ -24,6 +24,8 @@ static int set_up_lone_topic(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_lone_topic, tear_down);
+
 static const struct metadata *metadata(void)
 {
     return cluster_metadata(primary.nodes[0]->cluster);
@@ -99,15 +101,13 @@ static void expect_rejection_after_restart(bool is_planned, uint64_t pause_ms)
     assert_int_equal(known_losses_open(metadata(), NULL), 0);
 }
 
-static void test_peers_reject_outdated_copy_after_they_were_killed(void **state)
+TEST(test_peers_reject_outdated_copy_after_they_were_killed)
 {
-    (void)state;
     expect_rejection_after_restart(false, GENERATION_MS + SETTLE_MS);
 }
 
-static void test_peers_reject_outdated_copy_after_they_were_stopped(void **state)
+TEST(test_peers_reject_outdated_copy_after_they_were_stopped)
 {
-    (void)state;
     expect_rejection_after_restart(true, 0);
 }
 
@@ -169,35 +169,17 @@ static void expect_loss_after_rollback(unsigned new_batches)
     assert_int_equal(write_batches(1), offset + 2 * RECORDS);
 }
 
-static void test_log_that_ends_before_its_backup_is_a_known_loss(void **state)
+TEST(test_log_that_ends_before_its_backup_is_a_known_loss)
 {
-    (void)state;
     expect_loss_after_rollback(0);
 }
 
-static void test_log_that_has_outgrown_its_backup_with_other_records_is_a_known_loss(void **state)
+TEST(test_log_that_has_outgrown_its_backup_with_other_records_is_a_known_loss)
 {
-    (void)state;
     expect_loss_after_rollback(2 * LOST_BATCHES);
 }
 
-static void test_log_that_has_caught_up_with_other_records_is_a_known_loss(void **state)
+TEST(test_log_that_has_caught_up_with_other_records_is_a_known_loss)
 {
-    (void)state;
     expect_loss_after_rollback(LOST_BATCHES);
-}
-
-int main(int argc, char **argv)
-{
-#define LONE_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_lone_topic, tear_down)
-    const struct CMUnitTest tests[] = {
-        LONE_TEST(test_peers_reject_outdated_copy_after_they_were_killed),
-        LONE_TEST(test_peers_reject_outdated_copy_after_they_were_stopped),
-        LONE_TEST(test_log_that_ends_before_its_backup_is_a_known_loss),
-        LONE_TEST(test_log_that_has_outgrown_its_backup_with_other_records_is_a_known_loss),
-        LONE_TEST(test_log_that_has_caught_up_with_other_records_is_a_known_loss),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

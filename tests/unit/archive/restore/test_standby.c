@@ -4,10 +4,11 @@
 #include "node/env/env_ops.h"
 #include "tests/unit/archive/restore/fixture.h"
 
-static void test_standby_lag_is_low_while_idle_and_grows_with_missing_object(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_standby_lag_is_low_while_idle_and_grows_with_missing_object)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     open_standby(&host, 3);
     run_ms(&host, 20000);
     assert_in_range(status_of(&host).lag_ms, 0, 2 * INTERVAL_MS);
@@ -41,9 +42,8 @@ static bool has_newer_cut(void *known)
     return strcmp(newest_object(ARCHIVE_CUTS, name), known) != 0;
 }
 
-static void test_planned_switchover_loses_nothing_and_continues_archive(void **state)
+TEST(test_planned_switchover_loses_nothing_and_continues_archive)
 {
-    (void)state;
     open_standby(&host, 3);
     succeed(&host, "promoteStandby", "{'planned': true}");
     await_phase(&host, RESTORE_FOLLOWING);
@@ -85,10 +85,9 @@ static void test_planned_switchover_loses_nothing_and_continues_archive(void **s
     expect_last_batch(&other, "next", 2 * RECORDS);
 }
 
-static void test_promotion_wins_against_living_primary(void **state)
+TEST(test_promotion_wins_against_living_primary)
 {
     int64_t offset = RECORDS;
-    (void)state;
     open_standby(&host, 2);
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.latency_min_ns = 10 * ms,
                                                             .latency_max_ns = 100 * ms,
@@ -106,9 +105,8 @@ static void test_promotion_wins_against_living_primary(void **state)
     assert_false(status_of(&host).is_final);
 }
 
-static void test_promotion_stops_for_later_state_that_appears_meanwhile(void **state)
+TEST(test_promotion_stops_for_later_state_that_appears_meanwhile)
 {
-    (void)state;
     open_standby(&host, 3);
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.is_down = true});
     succeed(&host, "promoteStandby", "{}");
@@ -123,9 +121,8 @@ static void test_promotion_stops_for_later_state_that_appears_meanwhile(void **s
     assert_true(backup_is_current(host.nodes[0]->service.backup));
 }
 
-static void test_standby_follows_later_state_and_discards_it_only_on_request(void **state)
+TEST(test_standby_follows_later_state_and_discards_it_only_on_request)
 {
-    (void)state;
     archive_later_state();
     open_standby(&host, 2);
     assert_int_equal(status_of(&host).stale_groups, 1);
@@ -137,9 +134,8 @@ static void test_standby_follows_later_state_and_discards_it_only_on_request(voi
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_restore_needs_choice_if_archive_has_later_state(void **state)
+TEST(test_restore_needs_choice_if_archive_has_later_state)
 {
-    (void)state;
     archive_later_state();
     open_cluster(&host, 1);
     assert_int_equal(call(&host, "startRestore", "{}"), ERR_CONFLICT);
@@ -154,9 +150,8 @@ static void test_restore_needs_choice_if_archive_has_later_state(void **state)
     expect_last_batch(&other, "first", 0);
 }
 
-static void test_standby_that_loses_race_follows_winner(void **state)
+TEST(test_standby_that_loses_race_follows_winner)
 {
-    (void)state;
     open_standby(&host, 1);
     open_standby(&other, 1);
     sim_bucket_attach(NULL, other.hosts[0]);
@@ -176,9 +171,8 @@ static void test_standby_that_loses_race_follows_winner(void **state)
     expect_last_batch(&other, "next", RECORDS);
 }
 
-static void test_promotion_with_dead_node_waits_for_its_removal(void **state)
+TEST(test_promotion_with_dead_node_waits_for_its_removal)
 {
-    (void)state;
     open_standby(&host, 3);
     local_nodes_kill_node(&host, 2);
     run_ms(&host, 20000);
@@ -192,9 +186,8 @@ static void test_promotion_with_dead_node_waits_for_its_removal(void **state)
 }
 
 /* The pass that follows a refusal begins before the refusal is stored. */
-static void test_refused_promotion_does_not_supersede_primary_later(void **state)
+TEST(test_refused_promotion_does_not_supersede_primary_later)
 {
-    (void)state;
     open_standby(&host, 1);
     sim_bucket_set_faults(store,
                           (struct sim_bucket_faults){.latency_min_ns = 400 * ms, .latency_max_ns = 400 * ms});
@@ -228,9 +221,8 @@ static void replace_archive(const char *prefix)
     }
 }
 
-static void test_standby_does_not_mix_archives_of_two_clusters(void **state)
+TEST(test_standby_does_not_mix_archives_of_two_clusters)
 {
-    (void)state;
     open_standby(&host, 1);
     replace_archive("other");
     run_ms(&host, SETTLE_MS);
@@ -286,9 +278,8 @@ static void expect_rejection_by_all_nodes(const char *operation)
     }
 }
 
-static void test_old_node_prevents_restore_until_it_is_upgraded(void **state)
+TEST(test_old_node_prevents_restore_until_it_is_upgraded)
 {
-    (void)state;
     upgrade(&primary);
     open_cluster(&host, 3);
     install_on_two_nodes();
@@ -299,9 +290,8 @@ static void test_old_node_prevents_restore_until_it_is_upgraded(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_restore_waits_for_node_that_is_rolled_back(void **state)
+TEST(test_restore_waits_for_node_that_is_rolled_back)
 {
-    (void)state;
     upgrade(&primary);
     open_cluster(&host, 3);
     install_next_version(&host);
@@ -315,9 +305,8 @@ static void test_restore_waits_for_node_that_is_rolled_back(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_old_node_prevents_promotion_and_none_happens_later(void **state)
+TEST(test_old_node_prevents_promotion_and_none_happens_later)
 {
-    (void)state;
     open_standby(&host, 3);
     install_on_two_nodes();
     upgrade(&primary);
@@ -338,9 +327,8 @@ static void test_old_node_prevents_promotion_and_none_happens_later(void **state
     expect_last_batch(&host, "second", RECORDS);
 }
 
-static void test_standby_names_the_down_node_that_holds_back_its_level(void **state)
+TEST(test_standby_names_the_down_node_that_holds_back_its_level)
 {
-    (void)state;
     open_standby(&host, 3);
     install_next_version(&host);
     local_nodes_stop_node(&host, 2, false);
@@ -349,9 +337,8 @@ static void test_standby_names_the_down_node_that_holds_back_its_level(void **st
     assert_non_null(strstr(status_of(&host).obstacle, "node 3 is down"));
 }
 
-static void test_standby_is_promoted_after_removing_lost_node_of_old_version(void **state)
+TEST(test_standby_is_promoted_after_removing_lost_node_of_old_version)
 {
-    (void)state;
     open_standby(&host, 3);
     install_on_two_nodes();
     local_nodes_stop_node(&host, 2, false);
@@ -367,9 +354,8 @@ static void test_standby_is_promoted_after_removing_lost_node_of_old_version(voi
     expect_last_batch(&host, "second", RECORDS);
 }
 
-static void test_standby_raises_its_level_to_that_of_the_archive_and_no_further(void **state)
+TEST(test_standby_raises_its_level_to_that_of_the_archive_and_no_further)
 {
-    (void)state;
     open_standby(&host, 1);
     install_next_version(&host);
     install_next_version(&host);
@@ -393,20 +379,18 @@ static void promote_standby_of_higher_level(void)
     run_ms(&host, SETTLE_MS);
 }
 
-static void test_promotion_at_higher_level_fences_running_primary(void **state)
+TEST(test_promotion_at_higher_level_fences_running_primary)
 {
-    (void)state;
     promote_standby_of_higher_level();
     run_ms(&primary, SETTLE_MS);
     assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
 }
 
-static void test_clone_needs_the_level_of_its_restore_point(void **state)
+TEST(test_clone_needs_the_level_of_its_restore_point)
 {
     const char *arguments = "{'topic': 't', 'name': 'back'}";
     struct client client;
     uint8_t id[16];
-    (void)state;
     upgrade(&primary);
     local_nodes_open_simulated(&host, ++seed, 3, NULL);
     local_nodes_connect(&host, 0, &client);
@@ -420,41 +404,12 @@ static void test_clone_needs_the_level_of_its_restore_point(void **state)
     succeed(&host, "startClone", arguments);
 }
 
-static void test_promotion_at_higher_level_fences_node_without_controller(void **state)
+TEST(test_promotion_at_higher_level_fences_node_without_controller)
 {
-    (void)state;
     for (unsigned i = 1; i < primary.count; i++)
         local_nodes_stop_node(&primary, i, false);
     run_ms(&primary, SETTLE_MS);
     promote_standby_of_higher_level();
     run_ms(&primary, 10 * SETTLE_MS);
     assert_int_equal(status_of(&primary).role, ROLE_SUPERSEDED);
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_standby_lag_is_low_while_idle_and_grows_with_missing_object),
-        TEST(test_planned_switchover_loses_nothing_and_continues_archive),
-        TEST(test_promotion_wins_against_living_primary),
-        TEST(test_promotion_stops_for_later_state_that_appears_meanwhile),
-        TEST(test_standby_follows_later_state_and_discards_it_only_on_request),
-        TEST(test_restore_needs_choice_if_archive_has_later_state),
-        TEST(test_standby_that_loses_race_follows_winner),
-        TEST(test_promotion_with_dead_node_waits_for_its_removal),
-        TEST(test_refused_promotion_does_not_supersede_primary_later),
-        TEST(test_standby_does_not_mix_archives_of_two_clusters),
-        TEST(test_old_node_prevents_restore_until_it_is_upgraded),
-        TEST(test_restore_waits_for_node_that_is_rolled_back),
-        TEST(test_old_node_prevents_promotion_and_none_happens_later),
-        TEST(test_standby_names_the_down_node_that_holds_back_its_level),
-        TEST(test_standby_is_promoted_after_removing_lost_node_of_old_version),
-        TEST(test_standby_raises_its_level_to_that_of_the_archive_and_no_further),
-        TEST(test_promotion_at_higher_level_fences_running_primary),
-        TEST(test_clone_needs_the_level_of_its_restore_point),
-        TEST(test_promotion_at_higher_level_fences_node_without_controller),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

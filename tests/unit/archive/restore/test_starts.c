@@ -65,10 +65,11 @@ static void promote_host(void)
     await_switch(&host);
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* The primary dies before it sees the registration, and its cuts fill several pages of a listing. */
-static void test_restart_after_promotion_with_slow_bucket_accepts_nothing(void **state)
+TEST(test_restart_after_promotion_with_slow_bucket_accepts_nothing)
 {
-    (void)state;
     for (unsigned i = 0; i < 110; i++) {
         succeed(&primary, i % 2 == 0 ? "putExchange" : "deleteExchange",
                 i % 2 == 0 ? "{'exchange': 'e', 'type': 'fanout'}" : "{'exchange': 'e'}");
@@ -82,9 +83,8 @@ static void test_restart_after_promotion_with_slow_bucket_accepts_nothing(void *
     assert_int_equal(call(&primary, "acceptWrites", "{}"), ERR_CONFLICT);
 }
 
-static void test_restart_in_outage_without_standby_only_delays_requests(void **state)
+TEST(test_restart_in_outage_without_standby_only_delays_requests)
 {
-    (void)state;
     succeed(&primary, "putQueue", "{'queue': 'q'}");
     set_bucket(true, 0);
     static const char *const requests[][2] = {{"publishToQueue", "{'queue': 'q', 'value': 'v'}"},
@@ -105,10 +105,9 @@ static void expect_current_names(struct name_wait *wait, int status)
 }
 
 /* NATS would report to its publishers that the node has no majority. */
-static void test_node_that_reads_archive_does_not_count_as_cut_off(void **state)
+TEST(test_node_that_reads_archive_does_not_count_as_cut_off)
 {
     static struct name_wait wait;
-    (void)state;
     set_bucket(true, 0);
     restart(&primary);
     while (!is_serving(primary.nodes[0]))
@@ -121,9 +120,8 @@ static void test_node_that_reads_archive_does_not_count_as_cut_off(void **state)
     }
 }
 
-static void test_restart_in_outage_with_standby_waits_for_bucket_or_command(void **state)
+TEST(test_restart_in_outage_with_standby_waits_for_bucket_or_command)
 {
-    (void)state;
     open_known_standby();
     for (int64_t i = 1; i <= 2; i++) {
         set_bucket(true, 0);
@@ -140,9 +138,8 @@ static void test_restart_in_outage_with_standby_waits_for_bucket_or_command(void
     }
 }
 
-static void test_rolling_restart_in_outage_with_standby_continues(void **state)
+TEST(test_rolling_restart_in_outage_with_standby_continues)
 {
-    (void)state;
     open_known_standby();
     set_bucket(true, 0);
     for (unsigned i = 0; i < primary.count; i++) {
@@ -158,9 +155,8 @@ static bool is_first_node_closed(void *data)
     return !cluster_is_active(((struct local_nodes *)data)->nodes[0]->cluster);
 }
 
-static void test_node_without_controller_serves_until_bucket_shows_promotion(void **state)
+TEST(test_node_without_controller_serves_until_bucket_shows_promotion)
 {
-    (void)state;
     open_known_standby();
     kill_nodes(&primary, 1);
     run_ms(&primary, CHECK_MS);
@@ -177,9 +173,8 @@ static void stall_primary(void)
     sim_thaw_all(primary.sim);
 }
 
-static void test_accepted_writes_outlast_stall_until_bucket_has_responded(void **state)
+TEST(test_accepted_writes_outlast_stall_until_bucket_has_responded)
 {
-    (void)state;
     open_known_standby();
     set_bucket(true, 0);
     restart(&primary);
@@ -196,9 +191,8 @@ static void test_accepted_writes_outlast_stall_until_bucket_has_responded(void *
     expect_closed(&primary, ROLE_WAITING);
 }
 
-static void test_node_that_has_seen_promotion_ignores_its_peers(void **state)
+TEST(test_node_that_has_seen_promotion_ignores_its_peers)
 {
-    (void)state;
     unsigned node = cluster_controller(primary.nodes[0]->cluster) % primary.count;
     open_known_standby();
     for (unsigned i = 0; i < primary.count; i++)
@@ -215,9 +209,8 @@ static void test_node_that_has_seen_promotion_ignores_its_peers(void **state)
     }
 }
 
-static void test_slow_download_of_cut_is_no_outage(void **state)
+TEST(test_slow_download_of_cut_is_no_outage)
 {
-    (void)state;
     open_known_standby();
     sim_bucket_set_faults(store, (struct sim_bucket_faults){.download_ns = (CHECK_MS + 2000) * ms});
     restart(&primary);
@@ -228,9 +221,8 @@ static void test_slow_download_of_cut_is_no_outage(void **state)
     }
 }
 
-static void test_node_that_outlives_promotion_clears_no_peer(void **state)
+TEST(test_node_that_outlives_promotion_clears_no_peer)
 {
-    (void)state;
     kill_nodes(&primary, 1);
     open_standby(&host, 1);
     run_ms(&primary, SETTLE_MS);
@@ -242,9 +234,8 @@ static void test_node_that_outlives_promotion_clears_no_peer(void **state)
     expect_closed(&primary, ROLE_SUPERSEDED);
 }
 
-static void test_site_that_thaws_after_promotion_accepts_nothing(void **state)
+TEST(test_site_that_thaws_after_promotion_accepts_nothing)
 {
-    (void)state;
     open_known_standby();
     sim_freeze_all(primary.sim);
     run_ms(&primary, CHECK_MS);
@@ -253,9 +244,8 @@ static void test_site_that_thaws_after_promotion_accepts_nothing(void **state)
     expect_closed(&primary, ROLE_SUPERSEDED);
 }
 
-static void test_new_cluster_with_foreign_archive_stays_empty_until_command(void **state)
+TEST(test_new_cluster_with_foreign_archive_stays_empty_until_command)
 {
-    (void)state;
     open_cluster(&host, 3);
     expect_closed(&host, ROLE_UNASSIGNED);
     succeed(&host, "acceptWrites", "{}");
@@ -264,9 +254,8 @@ static void test_new_cluster_with_foreign_archive_stays_empty_until_command(void
     succeed(&host, "createTopic", "{'name': 'u'}");
 }
 
-static void test_start_as_standby_follows_after_outage_and_ends_with_promotion(void **state)
+TEST(test_start_as_standby_follows_after_outage_and_ends_with_promotion)
 {
-    (void)state;
     start_as = START_AS_STANDBY;
     set_bucket(true, 0);
     open_cluster(&host, 3);
@@ -283,9 +272,8 @@ static void test_start_as_standby_follows_after_outage_and_ends_with_promotion(v
     expect_closed(&host, ROLE_WAITING);
 }
 
-static void test_start_as_claims_no_empty_archive(void **state)
+TEST(test_start_as_claims_no_empty_archive)
 {
-    (void)state;
     close_cluster(&primary);
     sim_bucket_destroy(store);
     store = sim_bucket_create();
@@ -295,27 +283,4 @@ static void test_start_as_claims_no_empty_archive(void **state)
         assert_int_equal(sim_bucket_counts(store).puts, 0);
         close_cluster(&host);
     }
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_restart_after_promotion_with_slow_bucket_accepts_nothing),
-        TEST(test_restart_in_outage_without_standby_only_delays_requests),
-        TEST(test_node_that_reads_archive_does_not_count_as_cut_off),
-        TEST(test_restart_in_outage_with_standby_waits_for_bucket_or_command),
-        TEST(test_rolling_restart_in_outage_with_standby_continues),
-        TEST(test_node_without_controller_serves_until_bucket_shows_promotion),
-        TEST(test_accepted_writes_outlast_stall_until_bucket_has_responded),
-        TEST(test_node_that_has_seen_promotion_ignores_its_peers),
-        TEST(test_slow_download_of_cut_is_no_outage),
-        TEST(test_node_that_outlives_promotion_clears_no_peer),
-        TEST(test_site_that_thaws_after_promotion_accepts_nothing),
-        TEST(test_new_cluster_with_foreign_archive_stays_empty_until_command),
-        TEST(test_start_as_standby_follows_after_outage_and_ends_with_promotion),
-        TEST(test_start_as_claims_no_empty_archive),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,9 +5,10 @@
 #include "node/rpc/access_order.h"
 #include "tests/unit/archive/restore/fixture.h"
 
-static void test_restore_into_any_size_survives_crashes(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_restore_into_any_size_survives_crashes)
 {
-    (void)state;
     for (unsigned count = 1; count <= LOCAL_NODES_CAPACITY; count++) {
         open_cluster(&host, count);
         succeed(&host, "startRestore", "{}");
@@ -22,9 +23,8 @@ static void test_restore_into_any_size_survives_crashes(void **state)
     }
 }
 
-static void test_restore_needs_empty_cluster_with_all_nodes(void **state)
+TEST(test_restore_needs_empty_cluster_with_all_nodes)
 {
-    (void)state;
     open_cluster(&host, 3);
     succeed(&host, "acceptWrites", "{}");
     succeed(&host, "putQueue", "{'queue': 'q'}");
@@ -37,9 +37,8 @@ static void test_restore_needs_empty_cluster_with_all_nodes(void **state)
     assert_non_null(strstr(message, "node 3 is down"));
 }
 
-static void test_outage_only_delays_and_cancel_deletes_downloads(void **state)
+TEST(test_outage_only_delays_and_cancel_deletes_downloads)
 {
-    (void)state;
     open_cluster(&host, 3);
     sim_bucket_attach(NULL, host.hosts[2]);
     succeed(&host, "startRestore", "{}");
@@ -62,11 +61,10 @@ static void test_outage_only_delays_and_cancel_deletes_downloads(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads(void **state)
+TEST(test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads)
 {
     char name[BUCKET_NAME_SIZE];
     struct client client;
-    (void)state;
     connect_to_leader(&primary, 0, &client);
     assert_int_equal(produce(&client, topic_id, 0, "bulk", 20000, -1, NULL), 0);
     run_ms(&primary, SETTLE_MS);
@@ -109,9 +107,8 @@ static void expect_first_partition_left_out(void)
     }
 }
 
-static void test_restore_leaves_out_only_partition_with_corrupt_bytes(void **state)
+TEST(test_restore_leaves_out_only_partition_with_corrupt_bytes)
 {
-    (void)state;
     succeed(&primary, "createTopic", "{'name': 'neighbours', 'partitions': 6}");
     run_ms(&primary, SETTLE_MS);
     damage_bulk_records(false);
@@ -123,9 +120,8 @@ static void test_restore_leaves_out_only_partition_with_corrupt_bytes(void **sta
     expect_first_partition_left_out();
 }
 
-static void test_stuck_promotion_leaves_out_damaged_partition_and_continues_backup(void **state)
+TEST(test_stuck_promotion_leaves_out_damaged_partition_and_continues_backup)
 {
-    (void)state;
     damage_bulk_records(true);
     open_cluster(&host, 3);
     succeed(&host, "startStandby", "{}");
@@ -139,10 +135,9 @@ static void test_stuck_promotion_leaves_out_damaged_partition_and_continues_back
     await_switch(&other);
 }
 
-static void test_corrupt_newest_cut_leaves_earlier_restore_point_restorable(void **state)
+TEST(test_corrupt_newest_cut_leaves_earlier_restore_point_restorable)
 {
     char name[BUCKET_NAME_SIZE];
-    (void)state;
     int64_t restore_point_ms = backup_status(primary.nodes[0]->service.backup)->restore_point_ms;
     archive_batch("second", RECORDS);
     assert_true(sim_bucket_corrupt(store, newest_object(ARCHIVE_CUTS, name), 100));
@@ -183,9 +178,8 @@ static unsigned switch_one_node(void)
     return first;
 }
 
-static void test_node_without_majority_learns_of_switch_from_peer(void **state)
+TEST(test_node_without_majority_learns_of_switch_from_peer)
 {
-    (void)state;
     unsigned first = switch_one_node();
     start_again(&host, (first + 1) % 3);
     await_switch(&host);
@@ -195,10 +189,9 @@ static void test_node_without_majority_learns_of_switch_from_peer(void **state)
     expect_last_batch(&host, "next", RECORDS);
 }
 
-static void test_node_with_replaced_disk_joins_after_switch(void **state)
+TEST(test_node_with_replaced_disk_joins_after_switch)
 {
     char path[64];
-    (void)state;
     unsigned first = switch_one_node(), second = (first + 1) % 3, third = (first + 2) % 3;
     snprintf(path, sizeof path, "/nodes/%u/restore", third + 1);
     assert_int_equal(env_dir_remove(sim_host_restart(host.hosts[third]), path), 0);
@@ -220,9 +213,8 @@ static bool is_stopping(void *node)
     return ((struct node *)node)->stopping;
 }
 
-static void test_stop_during_switch_completes_at_next_start(void **state)
+TEST(test_stop_during_switch_completes_at_next_start)
 {
-    (void)state;
     open_cluster(&host, 1);
     succeed(&host, "startRestore", "{}");
     assert_true(sim_run_until(host.sim, PATIENCE_MS * ms, is_stopping, host.nodes[0]));
@@ -238,9 +230,8 @@ static void switch_files(void *order)
     (void)staging_open(host.env, "/nodes/1", *(struct rpc_restore *)order, &staging, NULL);
 }
 
-static void test_power_loss_while_files_move_completes_at_next_start(void **state)
+TEST(test_power_loss_while_files_move_completes_at_next_start)
 {
-    (void)state;
     for (unsigned i = 0; i < 12; i++) {
         open_cluster(&host, 1);
         succeed(&host, "startRestore", "{}");
@@ -261,10 +252,9 @@ static void note_fatal(void *data, int status, const char *text)
     *(int *)data = status;
 }
 
-static void test_failed_restart_is_fatal_and_next_start_completes(void **state)
+TEST(test_failed_restart_is_fatal_and_next_start_completes)
 {
     int fatal = 0;
-    (void)state;
     open_cluster(&host, 1);
     node_on_fatal(host.nodes[0], note_fatal, &fatal);
     succeed(&host, "startRestore", "{}");
@@ -279,10 +269,9 @@ static void test_failed_restart_is_fatal_and_next_start_completes(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_users_of_host_that_change_meanwhile_survive(void **state)
+TEST(test_users_of_host_that_change_meanwhile_survive)
 {
     static const char *const users[] = {"ann", "bob", NULL};
-    (void)state;
     local_nodes_open_with_users(&host, ++seed, 3, users, NULL);
     attach(&host);
     sim_bucket_attach(NULL, host.hosts[2]);
@@ -298,10 +287,9 @@ static void test_users_of_host_that_change_meanwhile_survive(void **state)
     expect_last_batch(&host, "first", 0);
 }
 
-static void test_switch_to_older_metadata_withholds_no_delivery(void **state)
+TEST(test_switch_to_older_metadata_withholds_no_delivery)
 {
     static const char *const users[] = {NULL};
-    (void)state;
     for (int promotes = 0; promotes < 2; promotes++) {
         local_nodes_open_with_users(&host, ++seed, 3, users, NULL);
         attach(&host);
@@ -317,27 +305,4 @@ static void test_switch_to_older_metadata_withholds_no_delivery(void **state)
         expect_last_batch(&host, "first", 0);
         close_cluster(&host);
     }
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_restore_into_any_size_survives_crashes),
-        TEST(test_restore_needs_empty_cluster_with_all_nodes),
-        TEST(test_outage_only_delays_and_cancel_deletes_downloads),
-        TEST(test_missing_object_stops_restore_and_earlier_restore_point_reuses_downloads),
-        TEST(test_restore_leaves_out_only_partition_with_corrupt_bytes),
-        TEST(test_stuck_promotion_leaves_out_damaged_partition_and_continues_backup),
-        TEST(test_corrupt_newest_cut_leaves_earlier_restore_point_restorable),
-        TEST(test_node_without_majority_learns_of_switch_from_peer),
-        TEST(test_node_with_replaced_disk_joins_after_switch),
-        TEST(test_power_loss_while_files_move_completes_at_next_start),
-        TEST(test_stop_during_switch_completes_at_next_start),
-        TEST(test_failed_restart_is_fatal_and_next_start_completes),
-        TEST(test_users_of_host_that_change_meanwhile_survive),
-        TEST(test_switch_to_older_metadata_withholds_no_delivery),
-    };
-    if (argc > 1)
-        cmocka_set_test_filter(argv[1]);
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

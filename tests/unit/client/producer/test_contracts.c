@@ -1,9 +1,6 @@
 /* Tests that only the records which violate a topic's contract fail. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
@@ -59,7 +56,7 @@ static void finish(struct producer *p, int count)
     producer_stop(p);
 }
 
-static void test_valid_records_are_stored_once_and_in_order(void **state)
+TEST(test_valid_records_are_stored_once_and_in_order)
 {
     static const char *const options[][7] = {
         {"batch.bytes", "1k"},
@@ -67,7 +64,6 @@ static void test_valid_records_are_stored_once_and_in_order(void **state)
         {"batch.bytes", "1k", "idempotence", "false", "in.flight", "1"},
     };
 
-    (void)state;
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
         struct producer *p = start(options[i]);
         producer_send_range(p, 0, 1000);
@@ -82,13 +78,12 @@ static int fail_second(struct broker *b, uint32_t partition, const struct batch_
     return b->produce_requests == 2 ? *(int *)b->data : 0;
 }
 
-static void test_violation_lets_earlier_batch_with_unknown_outcome_retry(void **state)
+TEST(test_violation_lets_earlier_batch_with_unknown_outcome_retry)
 {
     static const char *const options[] = {"linger.ms", "0", NULL};
     struct producer *p = start(options);
     int fault = BROKER_IGNORE_REQUEST;
 
-    (void)state;
     broker_on_produce(&p->n.broker, fail_second, &fault);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
@@ -101,12 +96,11 @@ static void test_violation_lets_earlier_batch_with_unknown_outcome_retry(void **
     finish(p, 6);
 }
 
-static void test_remaining_records_are_stored_once_after_lost_response(void **state)
+TEST(test_remaining_records_are_stored_once_after_lost_response)
 {
     struct producer *p = start(NULL);
     int fault = BROKER_LOSE_RESPONSE;
 
-    (void)state;
     broker_on_produce(&p->n.broker, fail_second, &fault);
     producer_send_range(p, 0, 6);
     producer_await(p, 6, 1000);
@@ -114,12 +108,11 @@ static void test_remaining_records_are_stored_once_after_lost_response(void **st
     finish(p, 6);
 }
 
-static void test_offender_keeps_its_report_if_remaining_records_fail(void **state)
+TEST(test_offender_keeps_its_report_if_remaining_records_fail)
 {
     struct producer *p = start(NULL);
     int fault = ERR_TOO_LARGE;
 
-    (void)state;
     broker_on_produce(&p->n.broker, fail_second, &fault);
     producer_send_range(p, 0, 6);
     producer_await(p, 6, 1000);
@@ -138,11 +131,10 @@ static int add_contract_after_lost_response(struct broker *b, uint32_t partition
     return 0;
 }
 
-static void test_violation_of_batch_that_may_be_stored_creates_no_duplicates(void **state)
+TEST(test_violation_of_batch_that_may_be_stored_creates_no_duplicates)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     broker_on_produce(&p->n.broker, add_contract_after_lost_response, NULL);
     producer_send_range(p, 0, 6);
     producer_await(p, 6, 1000);
@@ -152,12 +144,11 @@ static void test_violation_of_batch_that_may_be_stored_creates_no_duplicates(voi
     producer_stop(p);
 }
 
-static void test_violation_without_valid_record_errors_fails_batch(void **state)
+TEST(test_violation_without_valid_record_errors_fails_batch)
 {
     struct producer *p = start(NULL);
     int fault = ERR_CONTRACT_VIOLATED;
 
-    (void)state;
     broker_on_produce(&p->n.broker, fail_second, &fault);
     p->n.broker.record_error_shift = 1;
     producer_send_range(p, 0, 4);
@@ -169,13 +160,12 @@ static void test_violation_without_valid_record_errors_fails_batch(void **state)
     producer_stop(p);
 }
 
-static void test_violation_without_callback_reaches_waiters_and_flush(void **state)
+TEST(test_violation_without_callback_reaches_waiters_and_flush)
 {
     struct producer *p = producer_create(1, NULL);
     struct error error;
     struct accumulator_waiter waiters[2] = {{.error = &error}};
 
-    (void)state;
     p->n.broker.violates = violates;
     network_open_producer(&p->n, NULL, NULL);
     producer_send(p, 2);
@@ -191,18 +181,4 @@ static void test_violation_without_callback_reaches_waiters_and_flush(void **sta
     assert_int_equal(waiters[1].offset, 1);
     assert_int_equal(accumulator_flush(p->n.accumulator, 0, NULL), ERR_CONTRACT_VIOLATED);
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_valid_records_are_stored_once_and_in_order),
-        cmocka_unit_test(test_violation_lets_earlier_batch_with_unknown_outcome_retry),
-        cmocka_unit_test(test_remaining_records_are_stored_once_after_lost_response),
-        cmocka_unit_test(test_offender_keeps_its_report_if_remaining_records_fail),
-        cmocka_unit_test(test_violation_of_batch_that_may_be_stored_creates_no_duplicates),
-        cmocka_unit_test(test_violation_without_valid_record_errors_fails_batch),
-        cmocka_unit_test(test_violation_without_callback_reaches_waiters_and_flush),
-    };
-    return cmocka_run_group_tests_name("client/producer_contracts", tests, NULL, NULL);
 }

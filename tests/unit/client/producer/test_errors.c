@@ -1,9 +1,6 @@
 /* Tests the reports of failed records: the cause, and whether the record may have been written. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
@@ -16,12 +13,11 @@ static int reject_all(struct broker *b, uint32_t partition, const struct batch_h
     return *(int *)b->data;
 }
 
-static void test_delivery_timeout_reports_whether_outcome_is_known(void **state)
+TEST(test_delivery_timeout_reports_whether_outcome_is_known)
 {
     struct producer *p = producer_start(1, short_timeout);
     int error = ERR_READ_ONLY;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_all, &error);
     producer_send(p, 0);
     producer_await(p, 1, 600);
@@ -44,12 +40,11 @@ static void test_delivery_timeout_reports_whether_outcome_is_known(void **state)
 
 /* The producer sends no further batch until the oldest one is acknowledged, so the second batch is never
  * sent. */
-static void test_delivery_timeout_of_unsent_batch_reports_not_written(void **state)
+TEST(test_delivery_timeout_of_unsent_batch_reports_not_written)
 {
     struct producer *p = producer_start(1, short_timeout);
     int error = ERR_OUTCOME_UNKNOWN;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_all, &error);
     producer_send(p, 0);
     network_run(&p->n, MS / 1000);
@@ -69,12 +64,11 @@ static int reject_once(struct broker *b, uint32_t partition, const struct batch_
     return error;
 }
 
-static void test_delivery_timeout_does_not_mention_error_that_was_resolved(void **state)
+TEST(test_delivery_timeout_does_not_mention_error_that_was_resolved)
 {
     struct producer *p = producer_start(1, short_timeout);
     int error = ERR_READ_ONLY;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_once, &error);
     producer_send(p, 0);
     producer_await(p, 1, 400);
@@ -88,11 +82,10 @@ static void test_delivery_timeout_does_not_mention_error_that_was_resolved(void 
     producer_stop(p);
 }
 
-static void test_delivery_error_for_unreachable_leader_names_address(void **state)
+TEST(test_delivery_error_for_unreachable_leader_names_address)
 {
     struct producer *p = producer_start(1, short_timeout);
 
-    (void)state;
     network_kill(&p->n, 1);
     network_run(&p->n, 10 * MS);
     producer_send(p, 0);
@@ -102,13 +95,12 @@ static void test_delivery_error_for_unreachable_leader_names_address(void **stat
     producer_stop(p);
 }
 
-static void test_produce_reports_connection_error_when_all_nodes_are_down(void **state)
+TEST(test_produce_reports_connection_error_when_all_nodes_are_down)
 {
     struct producer *p = producer_start(1, NULL);
     struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
     struct error error;
 
-    (void)state;
     for (uint32_t i = 1; i <= 3; i++)
         network_kill(&p->n, i);
     assert_int_equal(accumulator_append(p->n.accumulator, &record), ERR_OVERLOADED);
@@ -119,13 +111,12 @@ static void test_produce_reports_connection_error_when_all_nodes_are_down(void *
     producer_stop(p);
 }
 
-static void test_producer_continues_in_order_after_oversized_batch(void **state)
+TEST(test_producer_continues_in_order_after_oversized_batch)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
     int error = ERR_TOO_LARGE;
 
-    (void)state;
     producer_send(p, 9000);
     producer_await(p, 1, 1000);
     broker_on_produce(&p->n.broker, reject_once, &error);
@@ -139,12 +130,11 @@ static void test_producer_continues_in_order_after_oversized_batch(void **state)
     producer_stop(p);
 }
 
-static void test_fenced_producer_fails_permanently(void **state)
+TEST(test_fenced_producer_fails_permanently)
 {
     struct producer *p = producer_start(1, NULL);
     int error = ERR_FENCED_PRODUCER;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_once, &error);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
@@ -153,12 +143,11 @@ static void test_fenced_producer_fails_permanently(void **state)
     producer_stop(p);
 }
 
-static void test_only_running_producer_waits_for_switchover(void **state)
+TEST(test_only_running_producer_waits_for_switchover)
 {
     struct producer *p = producer_start(1, NULL);
     int error = ERR_NOT_PRIMARY;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_once, &error);
     for (int i = 0; i < 3; i++) {
         error = i == 1 ? 0 : ERR_NOT_PRIMARY;
@@ -167,19 +156,4 @@ static void test_only_running_producer_waits_for_switchover(void **state)
         assert_int_equal(p->r.status[i], i == 0 ? ERR_NOT_PRIMARY : 0);
     }
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delivery_timeout_reports_whether_outcome_is_known),
-        cmocka_unit_test(test_only_running_producer_waits_for_switchover),
-        cmocka_unit_test(test_delivery_timeout_of_unsent_batch_reports_not_written),
-        cmocka_unit_test(test_delivery_timeout_does_not_mention_error_that_was_resolved),
-        cmocka_unit_test(test_delivery_error_for_unreachable_leader_names_address),
-        cmocka_unit_test(test_produce_reports_connection_error_when_all_nodes_are_down),
-        cmocka_unit_test(test_producer_continues_in_order_after_oversized_batch),
-        cmocka_unit_test(test_fenced_producer_fails_permanently),
-    };
-    return cmocka_run_group_tests_name("client/producer_errors", tests, NULL, NULL);
 }

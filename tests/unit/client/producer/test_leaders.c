@@ -1,17 +1,13 @@
 /* Tests that a producer finds a partition's leader quickly and limits the rate of its metadata requests. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 
-static void test_producer_retries_immediately_when_given_leader_hint(void **state)
+TEST(test_producer_retries_immediately_when_given_leader_hint)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     producer_send(p, 1); /* The first move opens a connection to node 2. */
@@ -27,11 +23,10 @@ static void test_producer_retries_immediately_when_given_leader_hint(void **stat
     producer_stop(p);
 }
 
-static void test_producer_resumes_soon_after_crashed_leader_is_replaced(void **state)
+TEST(test_producer_resumes_soon_after_crashed_leader_is_replaced)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send_range(p, 0, 20);
     producer_await(p, 20, 1000);
     network_kill(&p->n, 1);
@@ -49,12 +44,11 @@ static void test_producer_resumes_soon_after_crashed_leader_is_replaced(void **s
 
 /* Each node gets about ten requests per second, and responds with `unchanged` after its first full
  * response. */
-static void test_metadata_requests_are_rate_limited_while_partition_has_no_leader(void **state)
+TEST(test_metadata_requests_are_rate_limited_while_partition_has_no_leader)
 {
     struct producer *p = producer_start(1, NULL);
     struct broker *b = &p->n.broker;
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     broker_move_leader(b, 0, 0);
@@ -77,12 +71,11 @@ static int reject_as_leaderless(struct broker *b, uint32_t partition, const stru
 }
 
 /* Each partition retries on its own backoff timer, but one metadata request serves them all. */
-static void test_leaderless_partitions_share_metadata_requests(void **state)
+TEST(test_leaderless_partitions_share_metadata_requests)
 {
     struct producer *p = producer_start(BROKER_MAX_PARTITIONS, NULL);
     struct broker *b = &p->n.broker;
 
-    (void)state;
     broker_on_produce(b, reject_as_leaderless, b);
     for (int i = 0; i < BROKER_MAX_PARTITIONS; i++)
         assert_int_equal(network_produce(&p->n, i, i), 0);
@@ -97,12 +90,11 @@ static void test_leaderless_partitions_share_metadata_requests(void **state)
 }
 
 /* A long outage of one partition must not delay the leader discovery of another. */
-static void test_metadata_backoff_is_reset_when_another_partition_changes_leader(void **state)
+TEST(test_metadata_backoff_is_reset_when_another_partition_changes_leader)
 {
     struct producer *p = producer_start(2, NULL);
     struct broker *b = &p->n.broker;
 
-    (void)state;
     for (int i = 0; i < 2; i++)
         assert_int_equal(network_produce(&p->n, i, i), 0);
     producer_await(p, 2, 1000);
@@ -116,11 +108,10 @@ static void test_metadata_backoff_is_reset_when_another_partition_changes_leader
     producer_stop(p);
 }
 
-static void test_producer_switches_to_new_leader_when_old_one_is_frozen(void **state)
+TEST(test_producer_switches_to_new_leader_when_old_one_is_frozen)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     p->n.frozen[1] = true;
@@ -140,12 +131,11 @@ static int ignore_at_node_1(struct broker *b, uint32_t partition, const struct b
 }
 
 /* The leader responds to pings, so the liveness check passes, but other nodes report a newer leader. */
-static void test_producer_switches_to_new_leader_when_old_one_is_isolated(void **state)
+TEST(test_producer_switches_to_new_leader_when_old_one_is_isolated)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
 
-    (void)state;
     producer_send(p, 0);
     p->n.broker.on_produce = ignore_at_node_1;
     producer_send_range(p, 1, 300);
@@ -155,18 +145,4 @@ static void test_producer_switches_to_new_leader_when_old_one_is_isolated(void *
     assert_int_equal(p->r.failed, 0);
     producer_check_log(p, 0, 0, 300);
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_retries_immediately_when_given_leader_hint),
-        cmocka_unit_test(test_producer_resumes_soon_after_crashed_leader_is_replaced),
-        cmocka_unit_test(test_metadata_requests_are_rate_limited_while_partition_has_no_leader),
-        cmocka_unit_test(test_leaderless_partitions_share_metadata_requests),
-        cmocka_unit_test(test_metadata_backoff_is_reset_when_another_partition_changes_leader),
-        cmocka_unit_test(test_producer_switches_to_new_leader_when_old_one_is_frozen),
-        cmocka_unit_test(test_producer_switches_to_new_leader_when_old_one_is_isolated),
-    };
-    return cmocka_run_group_tests_name("client/producer_leaders", tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests that records appear in the log once and in order when batches or responses are lost or rejected. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 
@@ -17,12 +14,11 @@ static int lose_responses(struct broker *b, uint32_t partition, const struct bat
     return (*left)-- > 0 ? BROKER_LOSE_RESPONSE : 0;
 }
 
-static void test_producer_retries_without_duplicates_after_lost_response(void **state)
+TEST(test_producer_retries_without_duplicates_after_lost_response)
 {
     struct producer *p = producer_start(1, NULL);
     int lose = 3;
 
-    (void)state;
     broker_on_produce(&p->n.broker, lose_responses, &lose);
     producer_send_range(p, 0, 10);
     producer_await(p, 10, 1000);
@@ -38,12 +34,11 @@ static int reject_nth(struct broker *b, uint32_t partition, const struct batch_h
     return b->produce_requests == *(unsigned *)b->data ? ERR_OVERLOADED : 0;
 }
 
-static void test_producer_keeps_order_when_pipelined_batch_fails(void **state)
+TEST(test_producer_keeps_order_when_pipelined_batch_fails)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned fails_at = 4;
 
-    (void)state;
     broker_on_produce(&p->n.broker, reject_nth, &fails_at);
     producer_send_range(p, 0, 2000);
     producer_await(p, 2000, 2000);
@@ -54,12 +49,11 @@ static void test_producer_keeps_order_when_pipelined_batch_fails(void **state)
 
 /* A leader without state for the producer accepts any sequence number as the first, so it must receive the
  * oldest batch first. */
-static void test_first_batch_of_sequence_is_not_pipelined(void **state)
+TEST(test_first_batch_of_sequence_is_not_pipelined)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned fails_at = 1;
 
-    (void)state;
     p->n.broker.is_lenient = true;
     broker_on_produce(&p->n.broker, reject_nth, &fails_at);
     producer_send_range(p, 0, 1000);
@@ -81,12 +75,11 @@ static int reject_second_record_repeatedly(struct broker *b, uint32_t partition,
 }
 
 /* With acks=1, the next leader may have lost all acknowledged batches and have no state for the producer. */
-static void test_first_batch_to_new_leader_is_not_pipelined(void **state)
+TEST(test_first_batch_to_new_leader_is_not_pipelined)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned times = 5;
 
-    (void)state;
     p->n.broker.is_lenient = true;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
@@ -101,11 +94,10 @@ static void test_first_batch_to_new_leader_is_not_pipelined(void **state)
     producer_stop(p);
 }
 
-static void test_producer_starts_new_epoch_when_leader_has_lost_producer_state(void **state)
+TEST(test_producer_starts_new_epoch_when_leader_has_lost_producer_state)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     int64_t id = p->n.broker.partitions[0].batches[0].producer_id;
@@ -121,13 +113,12 @@ static void test_producer_starts_new_epoch_when_leader_has_lost_producer_state(v
     producer_stop(p);
 }
 
-static void test_non_idempotent_producer_reports_unknown_outcome_after_lost_response(void **state)
+TEST(test_non_idempotent_producer_reports_unknown_outcome_after_lost_response)
 {
     static const char *const options[] = {"idempotence", "false", NULL};
     struct producer *p = producer_start(1, options);
     int lose = 1;
 
-    (void)state;
     broker_on_produce(&p->n.broker, lose_responses, &lose);
     producer_send(p, 0);
     producer_await(p, 1, 1000);
@@ -137,17 +128,4 @@ static void test_non_idempotent_producer_reports_unknown_outcome_after_lost_resp
     assert_int_equal(p->r.status[1], 0);
     producer_check_log(p, 0, 0, 2);
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_retries_without_duplicates_after_lost_response),
-        cmocka_unit_test(test_producer_keeps_order_when_pipelined_batch_fails),
-        cmocka_unit_test(test_first_batch_of_sequence_is_not_pipelined),
-        cmocka_unit_test(test_first_batch_to_new_leader_is_not_pipelined),
-        cmocka_unit_test(test_producer_starts_new_epoch_when_leader_has_lost_producer_state),
-        cmocka_unit_test(test_non_idempotent_producer_reports_unknown_outcome_after_lost_response),
-    };
-    return cmocka_run_group_tests_name("client/producer_order", tests, NULL, NULL);
 }

@@ -1,18 +1,14 @@
 /* Tests partition selection, and producing to topics or partitions that are missing or not known yet. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
 
-static void test_keyless_records_are_spread_evenly_at_low_rate(void **state)
+TEST(test_keyless_records_are_spread_evenly_at_low_rate)
 {
     struct producer *p = producer_start(4, NULL);
 
-    (void)state;
     for (int i = 0; i < 12; i++) {
         assert_int_equal(network_produce(&p->n, FLOTILLA_PARTITION_ANY, i), 0);
         producer_await(p, i + 1, 1000);
@@ -39,21 +35,19 @@ static unsigned batches_of_a_stream(int32_t partition)
     return batches;
 }
 
-static void test_records_share_batches_at_high_rate(void **state)
+TEST(test_records_share_batches_at_high_rate)
 {
-    (void)state;
     assert_in_range(batches_of_a_stream(0), 1, 50);
     assert_in_range(batches_of_a_stream(FLOTILLA_PARTITION_ANY), 1, 50);
 }
 
 /* The application fills batches before the core takes any. Each full batch must advance the sticky
  * partition. */
-static void test_burst_of_keyless_records_rotates_over_partitions(void **state)
+TEST(test_burst_of_keyless_records_rotates_over_partitions)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(3, options);
 
-    (void)state;
     for (int i = 0; i < 3000; i++)
         assert_int_equal(network_produce(&p->n, FLOTILLA_PARTITION_ANY, i), 0);
     producer_await(p, 3000, 10000);
@@ -68,11 +62,10 @@ static void test_burst_of_keyless_records_rotates_over_partitions(void **state)
     producer_stop(p);
 }
 
-static void test_produce_to_unknown_topic_is_rejected(void **state)
+TEST(test_produce_to_unknown_topic_is_rejected)
 {
     struct producer *p = producer_create(1, NULL);
 
-    (void)state;
     p->n.broker.topic_exists = false;
     producer_open(p);
     assert_int_equal(network_produce(&p->n, 0, 0), ERR_OVERLOADED);
@@ -88,11 +81,10 @@ static void test_produce_to_unknown_topic_is_rejected(void **state)
 }
 
 /* The leader of a new topic may receive its metadata later than the client does. */
-static void test_producer_retries_when_leader_does_not_know_new_topic_yet(void **state)
+TEST(test_producer_retries_when_leader_does_not_know_new_topic_yet)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     assert_int_equal(network_produce(&p->n, 0, 0), 0);
     producer_await(p, 1, 1000);
     p->n.broker.topic_exists = false;
@@ -115,11 +107,10 @@ static struct producer *start_with_unknown_partitions(void)
 }
 
 /* A node that has just restarted or is isolated may report an outdated partition count. */
-static void test_producer_waits_for_partition_missing_from_outdated_metadata(void **state)
+TEST(test_producer_waits_for_partition_missing_from_outdated_metadata)
 {
     struct producer *p = start_with_unknown_partitions();
 
-    (void)state;
     assert_int_equal(network_produce(&p->n, 0, 0), 0);
     assert_int_equal(network_produce(&p->n, 2, 1), ERR_OVERLOADED);
     network_run(&p->n, 500 * MS);
@@ -131,11 +122,10 @@ static void test_producer_waits_for_partition_missing_from_outdated_metadata(voi
     producer_stop(p);
 }
 
-static void test_produce_to_unknown_partition_is_rejected(void **state)
+TEST(test_produce_to_unknown_partition_is_rejected)
 {
     struct producer *p = start_with_unknown_partitions();
 
-    (void)state;
     network_run(&p->n, 5000 * MS);
     assert_int_equal(network_produce(&p->n, 2, 0), ERR_OVERLOADED);
     network_run(&p->n, 1500 * MS);
@@ -151,11 +141,10 @@ static void test_produce_to_unknown_partition_is_rejected(void **state)
 }
 
 /* A node that is cut off may have missed the creation of the partition. */
-static void test_produce_to_partition_that_a_cut_off_node_lacks_waits(void **state)
+TEST(test_produce_to_partition_that_a_cut_off_node_lacks_waits)
 {
     struct producer *p = start_with_unknown_partitions();
 
-    (void)state;
     p->n.broker.is_cut_off = true;
     network_run(&p->n, 5000 * MS);
     assert_int_equal(network_produce(&p->n, 2, 0), ERR_OVERLOADED);
@@ -169,11 +158,10 @@ static void test_produce_to_partition_that_a_cut_off_node_lacks_waits(void **sta
 
 /* A single metadata response raises the partition count and shows that the requested partition is still
  * missing. No second request is needed. */
-static void test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows(void **state)
+TEST(test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     assert_int_equal(network_produce(&p->n, 5, 0), ERR_OVERLOADED);
     accumulator_set_topic(p->n.accumulator, "orders", 2, ERR_UNKNOWN_PARTITION, "");
     assert_int_equal(network_produce(&p->n, 5, 0), ERR_UNKNOWN_PARTITION);
@@ -182,11 +170,10 @@ static void test_produce_is_rejected_if_partition_is_still_missing_after_topic_g
 
 /* The topic is re-created with one partition instead of three. Records must not wait for the removed
  * partitions. */
-static void test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller(void **state)
+TEST(test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller)
 {
     struct producer *p = producer_start(3, NULL);
 
-    (void)state;
     for (int i = 0; i < 3; i++)
         assert_int_equal(network_produce(&p->n, i, i), 0);
     producer_await(p, 3, 1000);
@@ -215,32 +202,13 @@ static int32_t always_nine(void *data, const char *topic, const void *key, size_
     return 9;
 }
 
-static void test_out_of_range_partitioner_result_is_rejected(void **state)
+TEST(test_out_of_range_partitioner_result_is_rejected)
 {
     struct producer *p = producer_create(1, NULL);
 
-    (void)state;
     p->n.settings.partitioner_cb = always_nine;
     producer_open(p);
     assert_int_equal(network_produce(&p->n, FLOTILLA_PARTITION_ANY, 0), ERR_UNKNOWN_PARTITION);
     assert_string_equal(p->n.produce_error.message, "topic orders has no partition 9: it has 1");
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keyless_records_are_spread_evenly_at_low_rate),
-        cmocka_unit_test(test_records_share_batches_at_high_rate),
-        cmocka_unit_test(test_burst_of_keyless_records_rotates_over_partitions),
-        cmocka_unit_test(test_produce_to_unknown_topic_is_rejected),
-        cmocka_unit_test(test_producer_retries_when_leader_does_not_know_new_topic_yet),
-        cmocka_unit_test(test_producer_waits_for_partition_missing_from_outdated_metadata),
-        cmocka_unit_test(test_produce_to_unknown_partition_is_rejected),
-        cmocka_unit_test(test_produce_to_partition_that_a_cut_off_node_lacks_waits),
-        cmocka_unit_test(test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows),
-        cmocka_unit_test(test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller),
-        cmocka_unit_test(test_out_of_range_partitioner_result_is_rejected),
-    };
-    return cmocka_run_group_tests_name("client/producer_partitions", tests, NULL, NULL);
 }

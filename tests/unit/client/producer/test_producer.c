@@ -1,19 +1,15 @@
 /* Tests the producer's basic guarantees: one timely report per record, and limited buffering. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 #include <pthread.h>
 #include <stdatomic.h>
 
-static void test_producer_reports_offsets_of_delivered_records(void **state)
+TEST(test_producer_reports_offsets_of_delivered_records)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     producer_send_range(p, 0, 100);
     producer_await(p, 100, 1000);
     for (int i = 0; i < 100; i++) {
@@ -24,12 +20,11 @@ static void test_producer_reports_offsets_of_delivered_records(void **state)
     producer_stop(p);
 }
 
-static void test_producer_reports_acks_0_records_as_soon_as_they_are_sent(void **state)
+TEST(test_producer_reports_acks_0_records_as_soon_as_they_are_sent)
 {
     static const char *const options[] = {"acks", "0", NULL};
     struct producer *p = producer_start(1, options);
 
-    (void)state;
     producer_send_range(p, 0, 10);
     producer_await(p, 10, 100);
     assert_int_equal(p->r.offset[3], -1);
@@ -38,7 +33,7 @@ static void test_producer_reports_acks_0_records_as_soon_as_they_are_sent(void *
     producer_stop(p);
 }
 
-static void test_batch_with_synchronous_record_does_not_linger(void **state)
+TEST(test_batch_with_synchronous_record_does_not_linger)
 {
     static const struct accumulator_record record = {
         .topic = "orders", .partition = 0, .timestamp_ms = 1000, .value = "1", .value_size = 1};
@@ -46,7 +41,6 @@ static void test_batch_with_synchronous_record_does_not_linger(void **state)
     struct accumulator_waiter waiter = {.is_done = false};
     struct accumulator_record awaited = record;
 
-    (void)state;
     producer_send(p, 0);
     producer_await(p, 1, 1000);
     producer_send(p, 1);
@@ -77,21 +71,19 @@ static int acknowledged_soon(uint64_t latency_ns, int more)
     return soon;
 }
 
-static void test_single_record_lingers_only_when_responses_are_slow(void **state)
+TEST(test_single_record_lingers_only_when_responses_are_slow)
 {
-    (void)state;
     assert_int_equal(acknowledged_soon(MS / 10, 1), 1);
     assert_int_equal(acknowledged_soon(MS / 10, 2), 0);
     assert_int_equal(acknowledged_soon(2 * MS, 1), 0);
 }
 
-static void test_producer_rejects_records_when_buffer_is_full(void **state)
+TEST(test_producer_rejects_records_when_buffer_is_full)
 {
     static const char *const options[] = {"buffer.bytes", "64k", NULL};
     struct producer *p = producer_start(1, options);
     int accepted = 0;
 
-    (void)state;
     network_kill_all(&p->n);
     while (accepted < PRODUCER_MAX_RECORDS && network_produce(&p->n, 0, accepted) == 0)
         accepted++;
@@ -106,14 +98,13 @@ static void test_producer_rejects_records_when_buffer_is_full(void **state)
 
 /* An acknowledged batch keeps its memory until it is reported, so buffer.bytes must also limit an application
  * that never polls. */
-static void test_producer_limits_unreported_batches_when_application_never_polls(void **state)
+TEST(test_producer_limits_unreported_batches_when_application_never_polls)
 {
     enum { RECORDS = 100, SIZE = 100 * 1024 };
     static const char *const options[] = {"buffer.bytes", "1m", NULL};
     static char value[SIZE];
     struct producer *p = producer_start(1, options);
 
-    (void)state;
     for (int i = 0; i < RECORDS; i++) {
         struct accumulator_record record = {
             .topic = "orders", .value = value, .value_size = SIZE, .opaque = (void *)(intptr_t)i};
@@ -141,13 +132,12 @@ static void *run_flush(void *data)
 
 /* A flush waits only for records accepted before it, so it must return although later records are always in
  * flight. */
-static void test_flush_returns_while_another_thread_keeps_producing(void **state)
+TEST(test_flush_returns_while_another_thread_keeps_producing)
 {
     struct producer *p = producer_create(1, NULL);
     struct flush flush = {.result = 1};
     pthread_t thread;
 
-    (void)state;
     p->n.latency_ns = MS;
     network_open_producer(&p->n, NULL, NULL);
     for (int i = 0; i < 100; i++) {
@@ -165,11 +155,10 @@ static void test_flush_returns_while_another_thread_keeps_producing(void **state
     producer_stop(p);
 }
 
-static void test_producer_destroy_reports_all_pending_records(void **state)
+TEST(test_producer_destroy_reports_all_pending_records)
 {
     struct producer *p = producer_start(1, NULL);
 
-    (void)state;
     network_kill(&p->n, 1);
     network_run(&p->n, 10 * MS);
     producer_send_range(p, 0, 50);
@@ -177,19 +166,4 @@ static void test_producer_destroy_reports_all_pending_records(void **state)
     assert_int_equal(p->r.count, 50);
     assert_int_equal(p->r.failed, 50);
     producer_stop(p);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_reports_offsets_of_delivered_records),
-        cmocka_unit_test(test_producer_reports_acks_0_records_as_soon_as_they_are_sent),
-        cmocka_unit_test(test_batch_with_synchronous_record_does_not_linger),
-        cmocka_unit_test(test_single_record_lingers_only_when_responses_are_slow),
-        cmocka_unit_test(test_producer_rejects_records_when_buffer_is_full),
-        cmocka_unit_test(test_producer_limits_unreported_batches_when_application_never_polls),
-        cmocka_unit_test(test_flush_returns_while_another_thread_keeps_producing),
-        cmocka_unit_test(test_producer_destroy_reports_all_pending_records),
-    };
-    return cmocka_run_group_tests_name("client/producer", tests, NULL, NULL);
 }

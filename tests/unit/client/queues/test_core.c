@@ -1,10 +1,7 @@
 /* Tests the core's senders and receivers against a scripted node, on a simulated clock. The node only records
  * the requests for queues, and each test sends the responses. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
@@ -162,18 +159,16 @@ static uint64_t now_ns(void *data)
 
 static const struct queue_hooks hooks = {NULL, wake, now_ns};
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(&f, 0, sizeof(f));
     network_init(&f.n, 1, NULL);
     f.n.broker.on_queue_frame = on_queue_frame;
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     if (f.sender != NULL) {
         core_sender_destroy(f.sender);
         send_buffer_destroy(f.sends);
@@ -191,6 +186,8 @@ static int tear_down(void **state)
         assert_int_not_equal(f.results[i], PENDING);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void on_confirmed(void *data, const struct flotilla_confirmation *c)
 {
@@ -298,9 +295,8 @@ static struct request *next_settle(Flotilla__Queues__SettleMode mode, enum messa
 
 /* ---- senders ---- */
 
-static void test_sender_with_batches_in_flight_fills_the_next_batch(void **state)
+TEST(test_sender_with_batches_in_flight_fills_the_next_batch)
 {
-    (void)state;
     struct request *first = send_batch(1, 0);
     for (int i = 0; i < 3; i++)
         send_batch(1, 0);
@@ -314,10 +310,9 @@ static void test_sender_with_batches_in_flight_fills_the_next_batch(void **state
     assert_int_equal(r->send->routes[0]->count, 100);
 }
 
-static void test_sender_reports_results_in_order_and_for_each_message(void **state)
+TEST(test_sender_reports_results_in_order_and_for_each_message)
 {
     Flotilla__Queues__SendResult full = FLOTILLA__QUEUES__SEND_RESULT__INIT;
-    (void)state;
     struct request *first = send_batch(3, 0), *second = send_batch(1, 0);
     respond(second, ERR_TOO_LARGE);
     assert_int_equal(f.confirmed, 0);
@@ -327,19 +322,17 @@ static void test_sender_reports_results_in_order_and_for_each_message(void **sta
     assert_memory_equal(f.results, ((int[]){0, ERR_QUEUE_FULL, 0, ERR_TOO_LARGE}), 4 * sizeof(int));
 }
 
-static void test_sender_with_a_result_outside_its_batch_reports_an_unknown_outcome(void **state)
+TEST(test_sender_with_a_result_outside_its_batch_reports_an_unknown_outcome)
 {
     Flotilla__Queues__SendResult beyond = FLOTILLA__QUEUES__SEND_RESULT__INIT;
-    (void)state;
     beyond.first = UINT32_MAX;
     beyond.count = 2;
     respond_with(send_batch(1, 0), 0, &beyond);
     assert_int_equal(f.results[0], ERR_OUTCOME_UNKNOWN);
 }
 
-static void test_sender_after_a_lost_connection_repeats_unconfirmed_batches_in_order(void **state)
+TEST(test_sender_after_a_lost_connection_repeats_unconfirmed_batches_in_order)
 {
-    (void)state;
     struct request *first = send_batch(1, 0);
     send_batch(2, 0);
     send_batch(3, 0);
@@ -356,9 +349,8 @@ static void test_sender_after_a_lost_connection_repeats_unconfirmed_batches_in_o
     assert_int_equal(f.results[3], ERR_OUTCOME_UNKNOWN); /* The first attempt may have stored it. */
 }
 
-static void test_sender_on_a_stopping_node_awaits_its_earlier_responses(void **state)
+TEST(test_sender_on_a_stopping_node_awaits_its_earlier_responses)
 {
-    (void)state;
     struct request *first = send_batch(1, 0), *second = send_batch(2, 0);
     respond(second, ERR_SHUTTING_DOWN);
     assert_int_equal(send_content(&(struct flotilla_outgoing){0}, 0), 0);
@@ -370,9 +362,8 @@ static void test_sender_on_a_stopping_node_awaits_its_earlier_responses(void **s
     assert_int_equal(f.confirmed, 1);
 }
 
-static void test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent(void **state)
+TEST(test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent)
 {
-    (void)state;
     f.n.settings.delivery_timeout_ms = 1000;
     send_batch(1, 0);
     network_kill_all(&f.n);
@@ -383,9 +374,8 @@ static void test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent(v
     assert_int_equal(f.results[1], ERR_UNREACHABLE);
 }
 
-static void test_sender_after_a_timeout_changes_its_node_and_repeats_nothing(void **state)
+TEST(test_sender_after_a_timeout_changes_its_node_and_repeats_nothing)
 {
-    (void)state;
     f.n.settings.delivery_timeout_ms = 1000;
     uint32_t silent = send_batch(1, 0)->session->node;
     run(300);
@@ -406,9 +396,8 @@ static void test_sender_after_a_timeout_changes_its_node_and_repeats_nothing(voi
     assert_no_request();
 }
 
-static void test_sender_after_a_timeout_keeps_the_only_reachable_node(void **state)
+TEST(test_sender_after_a_timeout_keeps_the_only_reachable_node)
 {
-    (void)state;
     f.n.settings.delivery_timeout_ms = 1000;
     uint32_t silent = send_batch(1, 0)->session->node;
     for (uint32_t node = 1; node <= BROKER_NODES; node++)
@@ -421,11 +410,10 @@ static void test_sender_after_a_timeout_keeps_the_only_reachable_node(void **sta
     assert_memory_equal(f.results, ((int[]){ERR_TIMED_OUT, 0}), 2 * sizeof(int));
 }
 
-static void test_send_buffer_rejects_invalid_messages_and_limits_its_memory(void **state)
+TEST(test_send_buffer_rejects_invalid_messages_and_limits_its_memory)
 {
     static const char body[40000];
     const struct flotilla_outgoing large = {.body = body, .body_size = sizeof(body)};
-    (void)state;
     f.n.settings.buffer_bytes = 64 * 1024;
     assert_int_equal(send_content(&(struct flotilla_outgoing){.delay_ms = 1, .due_ms = 1}, 0),
                      ERR_INVALID_ARGUMENT);
@@ -447,9 +435,8 @@ static void push_reply(struct request *r, const char *id)
                                  (const unsigned char *)id, strlen(id)});
 }
 
-static void test_requests_end_once_by_their_reply_or_their_timeout(void **state)
+TEST(test_requests_end_once_by_their_reply_or_their_timeout)
 {
-    (void)state;
     struct request *r = send_batch(3, 1000);
     assert_true(r->send->routes[0]->wants_reply);
     push_reply(r, "3"); /* A reply can precede the confirmation. */
@@ -462,9 +449,8 @@ static void test_requests_end_once_by_their_reply_or_their_timeout(void **state)
     assert_memory_equal(f.results, ((int[]){0, ERR_TIMED_OUT, 0}), 3 * sizeof(int));
 }
 
-static void test_request_on_a_frozen_node_fails_only_if_it_was_confirmed(void **state)
+TEST(test_request_on_a_frozen_node_fails_only_if_it_was_confirmed)
 {
-    (void)state;
     struct request *first = send_batch(1, 60000);
     respond(first, 0);
     f.n.frozen[first->session->node] = true;
@@ -477,9 +463,8 @@ static void test_request_on_a_frozen_node_fails_only_if_it_was_confirmed(void **
 
 /* ---- receivers ---- */
 
-static void test_receiver_coalesces_the_settlements_of_a_round_trip(void **state)
+TEST(test_receiver_coalesces_the_settlements_of_a_round_trip)
 {
-    (void)state;
     open_receiver();
     deliver(0, 5);
     assert_int_equal(ack(take(0)), 0);
@@ -492,9 +477,8 @@ static void test_receiver_coalesces_the_settlements_of_a_round_trip(void **state
     next_settle(CONTINUE, OUTCOME_DONE, 1, 5);
 }
 
-static void test_prefetched_message_that_waits_is_extended_or_returned(void **state)
+TEST(test_prefetched_message_that_waits_is_extended_or_returned)
 {
-    (void)state;
     open_receiver();
     deliver(0, 4);
     take(0);
@@ -509,9 +493,8 @@ static void test_prefetched_message_that_waits_is_extended_or_returned(void **st
     assert_take_fails(ERR_TIMED_OUT);
 }
 
-static void test_lost_lease_is_hidden_if_prefetched_and_reported_if_held(void **state)
+TEST(test_lost_lease_is_hidden_if_prefetched_and_reported_if_held)
 {
-    (void)state;
     open_receiver();
     deliver(0, 3);
     const struct flotilla_message *held = take(0);
@@ -524,9 +507,8 @@ static void test_lost_lease_is_hidden_if_prefetched_and_reported_if_held(void **
     next_settle(CONTINUE, OUTCOME_DONE, 0, 1); /* The node needs it to free the prefetch. */
 }
 
-static void test_receiver_after_a_lost_connection_reopens_without_its_messages(void **state)
+TEST(test_receiver_after_a_lost_connection_reopens_without_its_messages)
 {
-    (void)state;
     f.n.settings.max_messages = 10;
     open_receiver();
     assert_int_equal(f.opened->receive->prefetch, 10);
@@ -542,12 +524,11 @@ static void test_receiver_after_a_lost_connection_reopens_without_its_messages(v
     assert_int_equal(ack(take(0)), 0);
 }
 
-static void test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_timeout(void **state)
+TEST(test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_timeout)
 {
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
     Flotilla__Queues__Deliver closed = FLOTILLA__QUEUES__DELIVER__INIT;
 
-    (void)state;
     open_receiver();
     deliver(0, 1);
     assert_int_equal(ack(take(0)), 0);
@@ -564,9 +545,8 @@ static void test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_
     accept_receiver();
 }
 
-static void test_flush_reports_settlements_that_a_lost_connection_left_uncommitted(void **state)
+TEST(test_flush_reports_settlements_that_a_lost_connection_left_uncommitted)
 {
-    (void)state;
     open_receiver();
     deliver(0, 2);
     ack(take(0));
@@ -581,9 +561,8 @@ static void test_flush_reports_settlements_that_a_lost_connection_left_uncommitt
     assert_int_equal(lease_buffer_flush(f.leases, 0, NULL), 0);
 }
 
-static void test_closing_receiver_returns_messages_that_arrive_before_the_cancellation(void **state)
+TEST(test_closing_receiver_returns_messages_that_arrive_before_the_cancellation)
 {
-    (void)state;
     open_receiver();
     deliver(0, 2);
     assert_false(lease_buffer_close(f.leases, 0));
@@ -596,9 +575,8 @@ static void test_closing_receiver_returns_messages_that_arrive_before_the_cancel
     assert_no_request();
 }
 
-static void test_receiver_that_cannot_open_retries_until_its_timeout_and_then_closes(void **state)
+TEST(test_receiver_that_cannot_open_retries_until_its_timeout_and_then_closes)
 {
-    (void)state;
     start_receiver();
     respond(next_request(FRAME_QUEUE_RECEIVE), ERR_OVERLOADED);
     next_request(FRAME_QUEUE_RECEIVE);
@@ -607,44 +585,14 @@ static void test_receiver_that_cannot_open_retries_until_its_timeout_and_then_cl
     next_settle(CLOSE, 0, 0, 0);
 }
 
-static void test_malformed_delivery_closes_the_connection(void **state)
+TEST(test_malformed_delivery_closes_the_connection)
 {
     Flotilla__Queues__Messages without_refs = FLOTILLA__QUEUES__MESSAGES__INIT;
     Flotilla__Queues__Deliver m = FLOTILLA__QUEUES__DELIVER__INIT;
-    (void)state;
     open_receiver();
     m.receiver = f.opened->receive->receiver;
     m.messages = &without_refs;
     push(f.opened, FRAME_QUEUE_DELIVER, &m.base, NULL);
     assert_take_fails(ERR_TIMED_OUT);
     next_request(FRAME_QUEUE_RECEIVE);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_sender_with_batches_in_flight_fills_the_next_batch),
-        TEST(test_sender_reports_results_in_order_and_for_each_message),
-        TEST(test_sender_with_a_result_outside_its_batch_reports_an_unknown_outcome),
-        TEST(test_sender_after_a_lost_connection_repeats_unconfirmed_batches_in_order),
-        TEST(test_sender_on_a_stopping_node_awaits_its_earlier_responses),
-        TEST(test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent),
-        TEST(test_sender_after_a_timeout_changes_its_node_and_repeats_nothing),
-        TEST(test_sender_after_a_timeout_keeps_the_only_reachable_node),
-        TEST(test_send_buffer_rejects_invalid_messages_and_limits_its_memory),
-        TEST(test_requests_end_once_by_their_reply_or_their_timeout),
-        TEST(test_request_on_a_frozen_node_fails_only_if_it_was_confirmed),
-        TEST(test_receiver_coalesces_the_settlements_of_a_round_trip),
-        TEST(test_prefetched_message_that_waits_is_extended_or_returned),
-        TEST(test_lost_lease_is_hidden_if_prefetched_and_reported_if_held),
-        TEST(test_receiver_after_a_lost_connection_reopens_without_its_messages),
-        TEST(test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_timeout),
-        TEST(test_flush_reports_settlements_that_a_lost_connection_left_uncommitted),
-        TEST(test_closing_receiver_returns_messages_that_arrive_before_the_cancellation),
-        TEST(test_receiver_that_cannot_open_retries_until_its_timeout_and_then_closes),
-        TEST(test_malformed_delivery_closes_the_connection),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,6 @@
 /* Tests a transactional producer and its consumer against a model of the transaction coordinator. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "proto/schema/client_transactions.pb-c.h"
 #include "tests/unit/client/helper_consumer.h"
@@ -127,6 +124,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void on_step(void *data, int status, const char *message)
 {
     struct fixture *f = data;
@@ -188,7 +187,7 @@ static struct broker_member *process_as_member(struct fixture *f)
 
 /* ---- producing ---- */
 
-static void test_commit_delivers_all_records_before_it_ends(void **state)
+TEST(test_commit_delivers_all_records_before_it_ends)
 {
     struct fixture *f = *state;
 
@@ -215,7 +214,7 @@ static void keep_status(void *data, const struct flotilla_delivery *d)
     ((int *)data)[(intptr_t)d->opaque] = d->status;
 }
 
-static void test_violation_fails_transaction_and_identifies_records(void **state)
+TEST(test_violation_fails_transaction_and_identifies_records)
 {
     struct fixture *f = *state;
     int statuses[4] = {0};
@@ -239,7 +238,7 @@ static void test_violation_fails_transaction_and_identifies_records(void **state
     assert_int_equal(f->broker->partitions[1].next_offset, 1);
 }
 
-static void test_steps_out_of_order_are_rejected(void **state)
+TEST(test_steps_out_of_order_are_rejected)
 {
     struct fixture *f = *state;
 
@@ -253,7 +252,7 @@ static void test_steps_out_of_order_are_rejected(void **state)
     assert_int_equal(network_produce(&f->c->n, 0, 0), ERR_INVALID_TRANSACTION_STATE);
 }
 
-static void test_commit_with_unknown_outcome_can_only_be_repeated(void **state)
+TEST(test_commit_with_unknown_outcome_can_only_be_repeated)
 {
     struct fixture *f = *state;
 
@@ -269,7 +268,7 @@ static void test_commit_with_unknown_outcome_can_only_be_repeated(void **state)
     assert_int_equal(f->commits, 1);
 }
 
-static void test_failed_record_makes_transaction_abort_only(void **state)
+TEST(test_failed_record_makes_transaction_abort_only)
 {
     struct fixture *f = *state;
 
@@ -288,7 +287,7 @@ static void test_failed_record_makes_transaction_abort_only(void **state)
     assert_int_equal(f->commits, 1);
 }
 
-static void test_broken_sequence_fails_transaction_without_a_new_epoch(void **state)
+TEST(test_broken_sequence_fails_transaction_without_a_new_epoch)
 {
     struct fixture *f = *state;
 
@@ -299,7 +298,7 @@ static void test_broken_sequence_fails_transaction_without_a_new_epoch(void **st
     assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
 }
 
-static void test_batch_outside_its_transaction_is_a_transient_failure(void **state)
+TEST(test_batch_outside_its_transaction_is_a_transient_failure)
 {
     struct fixture *f = *state;
 
@@ -309,7 +308,7 @@ static void test_batch_outside_its_transaction_is_a_transient_failure(void **sta
     assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
 }
 
-static void test_abort_does_not_wait_for_unacknowledged_records(void **state)
+TEST(test_abort_does_not_wait_for_unacknowledged_records)
 {
     struct fixture *f = *state;
 
@@ -322,7 +321,7 @@ static void test_abort_does_not_wait_for_unacknowledged_records(void **state)
     assert_int_equal(accumulator_pending(f->c->n.accumulator), 0);
 }
 
-static void test_producer_recovers_after_transaction_timeout(void **state)
+TEST(test_producer_recovers_after_transaction_timeout)
 {
     struct fixture *f = *state;
 
@@ -341,7 +340,7 @@ static void test_producer_recovers_after_transaction_timeout(void **state)
     assert_int_equal(f->commits, 1);
 }
 
-static void test_producer_replaced_by_another_stays_fenced(void **state)
+TEST(test_producer_replaced_by_another_stays_fenced)
 {
     struct fixture *f = *state;
 
@@ -355,7 +354,7 @@ static void test_producer_replaced_by_another_stays_fenced(void **state)
     assert_int_equal(f->inits, 2);
 }
 
-static void test_destroy_during_commit_cancels_it(void **state)
+TEST(test_destroy_during_commit_cancels_it)
 {
     struct fixture *f = *state;
 
@@ -370,7 +369,7 @@ static void test_destroy_during_commit_cancels_it(void **state)
 
 /* ---- the consumer's offsets ---- */
 
-static void test_abort_rewinds_consumer_to_last_commit(void **state)
+TEST(test_abort_rewinds_consumer_to_last_commit)
 {
     struct fixture *f = *state;
 
@@ -391,7 +390,7 @@ static void test_abort_rewinds_consumer_to_last_commit(void **state)
     assert_int_equal(f->broker->partitions[0].committed[1], 8);
 }
 
-static void test_transaction_cannot_end_while_a_batch_is_held(void **state)
+TEST(test_transaction_cannot_end_while_a_batch_is_held)
 {
     struct fixture *f = *state;
 
@@ -422,17 +421,17 @@ static void check_revocation_waits_for(struct fixture *f, enum core_step_kind en
     assert_int_equal(step(f, CORE_COMMIT), 0);
 }
 
-static void test_revoked_partition_is_kept_until_commit(void **state)
+TEST(test_revoked_partition_is_kept_until_commit)
 {
     check_revocation_waits_for(*state, CORE_COMMIT, 5);
 }
 
-static void test_revoked_partition_is_kept_until_abort(void **state)
+TEST(test_revoked_partition_is_kept_until_abort)
 {
     check_revocation_waits_for(*state, CORE_ABORT, -1);
 }
 
-static void test_lost_partition_fails_transaction(void **state)
+TEST(test_lost_partition_fails_transaction)
 {
     struct fixture *f = *state;
 
@@ -448,7 +447,7 @@ static void test_lost_partition_fails_transaction(void **state)
 }
 
 /* After an outage, a member whose session has expired only on its own side joins again with its old epoch. */
-static void test_partition_lost_before_its_offset_is_stored_fails_transaction(void **state)
+TEST(test_partition_lost_before_its_offset_is_stored_fails_transaction)
 {
     struct fixture *f = *state;
     struct broker_member *member = process_as_member(f);
@@ -469,7 +468,7 @@ static void test_partition_lost_before_its_offset_is_stored_fails_transaction(vo
     assert_int_equal(f->c->count, 10);
 }
 
-static void test_offsets_of_removed_member_fail_transaction(void **state)
+TEST(test_offsets_of_removed_member_fail_transaction)
 {
     struct fixture *f = *state;
 
@@ -480,7 +479,7 @@ static void test_offsets_of_removed_member_fail_transaction(void **state)
     assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
 }
 
-static void test_destroyed_consumer_fails_transaction(void **state)
+TEST(test_destroyed_consumer_fails_transaction)
 {
     struct fixture *f = *state;
 
@@ -490,7 +489,7 @@ static void test_destroyed_consumer_fails_transaction(void **state)
     assert_int_equal(step(f, CORE_ABORT), 0);
 }
 
-static void test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing(void **state)
+TEST(test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing)
 {
     struct fixture *f = *state;
 
@@ -510,7 +509,7 @@ static void test_consumer_skips_committed_records_if_producer_ends_before_it_lea
     assert_int_equal(f->c->next[0], 6);
 }
 
-static void test_consumer_in_another_producers_transaction_is_rejected(void **state)
+TEST(test_consumer_in_another_producers_transaction_is_rejected)
 {
     struct fixture *f = *state;
     struct network *n = &f->c->n;
@@ -527,7 +526,7 @@ static void test_consumer_in_another_producers_transaction_is_rejected(void **st
     assert_int_equal(f->broker->partitions[0].committed[1], 5);
 }
 
-static void test_consumer_waits_only_for_its_unstable_offsets(void **state)
+TEST(test_consumer_waits_only_for_its_unstable_offsets)
 {
     struct fixture *f = *state;
 
@@ -543,9 +542,7 @@ static void test_consumer_waits_only_for_its_unstable_offsets(void **state)
     assert_int_equal(f->c->count, 3);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-static void test_unread_records_belong_to_the_next_transaction(void **state)
+TEST(test_unread_records_belong_to_the_next_transaction)
 {
     struct fixture *f = *state;
 
@@ -563,7 +560,7 @@ static void test_unread_records_belong_to_the_next_transaction(void **state)
     }
 }
 
-static void test_transaction_with_a_gap_in_its_input_fails(void **state)
+TEST(test_transaction_with_a_gap_in_its_input_fails)
 {
     struct fixture *f = *state;
 
@@ -576,36 +573,4 @@ static void test_transaction_with_a_gap_in_its_input_fails(void **state)
     consumer_take_all(f->c);
     flotilla_batch_release(unread);
     assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit_delivers_all_records_before_it_ends),
-        TEST(test_violation_fails_transaction_and_identifies_records),
-        TEST(test_steps_out_of_order_are_rejected),
-        TEST(test_commit_with_unknown_outcome_can_only_be_repeated),
-        TEST(test_failed_record_makes_transaction_abort_only),
-        TEST(test_broken_sequence_fails_transaction_without_a_new_epoch),
-        TEST(test_batch_outside_its_transaction_is_a_transient_failure),
-        TEST(test_abort_does_not_wait_for_unacknowledged_records),
-        TEST(test_producer_recovers_after_transaction_timeout),
-        TEST(test_producer_replaced_by_another_stays_fenced),
-        TEST(test_destroy_during_commit_cancels_it),
-        TEST(test_abort_rewinds_consumer_to_last_commit),
-        TEST(test_transaction_cannot_end_while_a_batch_is_held),
-        TEST(test_revoked_partition_is_kept_until_commit),
-        TEST(test_revoked_partition_is_kept_until_abort),
-        TEST(test_lost_partition_fails_transaction),
-        TEST(test_partition_lost_before_its_offset_is_stored_fails_transaction),
-        TEST(test_offsets_of_removed_member_fail_transaction),
-        TEST(test_destroyed_consumer_fails_transaction),
-        TEST(test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing),
-        TEST(test_consumer_in_another_producers_transaction_is_rejected),
-        TEST(test_consumer_waits_only_for_its_unstable_offsets),
-        TEST(test_unread_records_belong_to_the_next_transaction),
-        TEST(test_transaction_with_a_gap_in_its_input_fails),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

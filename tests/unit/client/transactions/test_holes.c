@@ -1,9 +1,6 @@
 /* Tests that positions and commits pass the offsets for which a consumer receives no records. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
 
@@ -38,11 +35,10 @@ static struct flotilla_batch *next_batch(struct consumer *c)
     return batch;
 }
 
-static void test_hole_after_unprocessed_records_is_passed_only_with_them(void **state)
+TEST(test_hole_after_unprocessed_records_is_passed_only_with_them)
 {
     struct consumer *c = start();
 
-    (void)state;
     consumer_append(c, 0, 3);
     broker_append_hole(&c->n.broker, 0, 2);
     network_run(&c->n, 100 * MS);
@@ -58,11 +54,10 @@ static void test_hole_after_unprocessed_records_is_passed_only_with_them(void **
     consumer_stop(c);
 }
 
-static void test_hole_after_unread_records_is_not_committed(void **state)
+TEST(test_hole_after_unread_records_is_not_committed)
 {
     struct consumer *c = start();
 
-    (void)state;
     consumer_append(c, 0, 3);
     broker_append_hole(&c->n.broker, 0, 1);
     struct flotilla_batch *batch = next_batch(c);
@@ -72,11 +67,10 @@ static void test_hole_after_unread_records_is_not_committed(void **state)
     consumer_stop(c);
 }
 
-static void test_partition_without_visible_records_reaches_its_end(void **state)
+TEST(test_partition_without_visible_records_reaches_its_end)
 {
     struct consumer *c = start();
 
-    (void)state;
     consumer_append(c, 0, 4);
     broker_thin_last_batch(&c->n.broker, 0, 0);
     broker_append_hole(&c->n.broker, 0, 3);
@@ -89,11 +83,10 @@ static void test_partition_without_visible_records_reaches_its_end(void **state)
     consumer_stop(c);
 }
 
-static void test_thinned_batch_released_at_its_last_record_is_committed_completely(void **state)
+TEST(test_thinned_batch_released_at_its_last_record_is_committed_completely)
 {
     struct consumer *c = start();
 
-    (void)state;
     consumer_append(c, 0, 5);
     broker_thin_last_batch(&c->n.broker, 0, 2);
     struct flotilla_batch *batch = next_batch(c);
@@ -102,16 +95,4 @@ static void test_thinned_batch_released_at_its_last_record_is_committed_complete
     flotilla_batch_release(batch);
     assert_int_equal(commit(c), 5);
     consumer_stop(c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hole_after_unprocessed_records_is_passed_only_with_them),
-        cmocka_unit_test(test_hole_after_unread_records_is_not_committed),
-        cmocka_unit_test(test_partition_without_visible_records_reaches_its_end),
-        cmocka_unit_test(test_thinned_batch_released_at_its_last_record_is_committed_completely),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,12 @@
 /* Tests of building and rebuilding the array of followers. */
 #include "node/consensus/followers.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SELF = 2 };
 
-static void test_follower_list_contains_other_replicas_in_order(void **state)
+TEST(test_follower_list_contains_other_replicas_in_order)
 {
-    (void)state;
     struct followers followers = {0};
     followers_rebuild(&followers, (const uint32_t[]){3, SELF, 1}, 3, 3, SELF);
     assert_int_equal(followers.count, 2);
@@ -20,9 +17,8 @@ static void test_follower_list_contains_other_replicas_in_order(void **state)
     followers_close(&followers);
 }
 
-static void test_rebuilding_follower_list_keeps_state_of_each_node(void **state)
+TEST(test_rebuilding_follower_list_keeps_state_of_each_node)
 {
-    (void)state;
     struct followers followers = {0};
     followers_rebuild(&followers, (const uint32_t[]){1, SELF, 3}, 3, 3, SELF);
     followers_find(&followers, 1)->last_response_ms = 100;
@@ -36,13 +32,4 @@ static void test_rebuilding_follower_list_keeps_state_of_each_node(void **state)
     followers_rebuild(&followers, (const uint32_t[]){SELF, 1}, 2, 2, SELF);
     assert_int_equal(followers_find(&followers, 1)->last_response_ms, 0);
     followers_close(&followers);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_follower_list_contains_other_replicas_in_order),
-        cmocka_unit_test(test_rebuilding_follower_list_keeps_state_of_each_node),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

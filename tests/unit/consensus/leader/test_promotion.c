@@ -1,12 +1,9 @@
 /* A learner with little to copy must be promoted after a few round trips, without waiting for a heartbeat.
  * These tests use a virtual clock and a long heartbeat interval. */
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { FOUNDERS = 3, LEARNER_ID = 4, HEARTBEAT_MS = 2000, PROMPT_MS = HEARTBEAT_MS / 10 };
 
@@ -31,6 +28,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static bool learner_is_ready(void *data)
 {
     (void)data;
@@ -45,27 +44,15 @@ static void check_prompt_promotion(void)
     assert_int_equal(raft_group_change_member(leader(), MEMBER_PROMOTE, LEARNER_ID), 0);
 }
 
-static void test_learner_of_idle_group_is_ready_before_next_heartbeat(void **state)
+TEST(test_learner_of_idle_group_is_ready_before_next_heartbeat)
 {
-    (void)state;
     check_prompt_promotion();
 }
 
 /* The learner acknowledges its proof entry before the voters have committed it. */
-static void test_learner_faster_than_voters_is_ready_before_next_heartbeat(void **state)
+TEST(test_learner_faster_than_voters_is_ready_before_next_heartbeat)
 {
-    (void)state;
     for (unsigned i = 0; i < FOUNDERS; i++)
         sim_disk_latency(simulated.hosts[i], 10 * MS, 10 * MS);
     check_prompt_promotion();
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_learner_of_idle_group_is_ready_before_next_heartbeat),
-        TEST(test_learner_faster_than_voters_is_ready_before_next_heartbeat),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

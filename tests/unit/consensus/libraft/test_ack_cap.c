@@ -3,12 +3,10 @@
  * no other node has. */
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/consensus/helper_cluster.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MS = 1000000 };
 
@@ -120,25 +118,14 @@ static unsigned copies_when_acknowledged(unsigned guards, uint64_t seed)
     return copies;
 }
 
-static void test_acked_record_is_on_majority_with_ack_cap_guard(void **state)
+TEST(test_acked_record_is_on_majority_with_ack_cap_guard)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
         assert_true(copies_when_acknowledged(GUARD_ALL, seed) >= 2);
 }
 
-static void test_acked_record_is_on_only_one_node_without_ack_cap_guard(void **state)
+TEST(test_acked_record_is_on_only_one_node_without_ack_cap_guard)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
         assert_int_equal(copies_when_acknowledged(GUARD_ALL & ~(unsigned)GUARD_ACK_CAP, seed), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_acked_record_is_on_majority_with_ack_cap_guard),
-        cmocka_unit_test(test_acked_record_is_on_only_one_node_without_ack_cap_guard),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

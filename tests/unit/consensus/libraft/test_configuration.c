@@ -3,23 +3,21 @@
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft_instance.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     heap_install();
     return 0;
 }
 
-static void test_configuration_encoded_by_libraft_is_decoded(void **state)
+GROUP_FIXTURE(set_up, NULL);
+
+TEST(test_configuration_encoded_by_libraft_is_decoded)
 {
-    (void)state;
     const uint32_t ids[] = {3, 1, 4000000000u};
     struct slice buffer = configuration_encode_voters(ids, 3);
     struct raft_configuration decoded;
@@ -37,9 +35,8 @@ static void test_configuration_encoded_by_libraft_is_decoded(void **state)
 }
 
 /* The same replicas give the same first entry on every node. */
-static void test_encoding_is_deterministic(void **state)
+TEST(test_encoding_is_deterministic)
 {
-    (void)state;
     const uint32_t ids[] = {2, 3, 1};
     struct slice a = configuration_encode_voters(ids, 3), b = configuration_encode_voters(ids, 3);
     assert_int_equal(a.size, b.size);
@@ -48,9 +45,8 @@ static void test_encoding_is_deterministic(void **state)
     slice_unref(&b);
 }
 
-static void test_malformed_configuration_is_rejected(void **state)
+TEST(test_malformed_configuration_is_rejected)
 {
-    (void)state;
     const uint32_t ids[] = {1, 2, 3};
     struct slice buffer = configuration_encode_voters(ids, 3);
     struct raft_configuration decoded;
@@ -71,14 +67,4 @@ static void test_malformed_configuration_is_rejected(void **state)
     }
     assert_int_equal(heap_live_blocks(), live);
     slice_unref(&buffer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_configuration_encoded_by_libraft_is_decoded),
-        cmocka_unit_test(test_encoding_is_deterministic),
-        cmocka_unit_test(test_malformed_configuration_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, set_up, NULL);
 }

@@ -2,11 +2,9 @@
 #include "node/consensus/libraft_entry_memory.h"
 #include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUPS = 12, OWN_BYTES = 256 << 10, TOTAL_BYTES = 2 << 20, PAYLOAD = 4000 };
 
@@ -15,12 +13,11 @@ static struct test_cluster *const cluster = &simulated.cluster;
 
 /* Once more than half of the node's limit is in use, each Raft group's budget is an equal share of the other
  * half, however much the other groups use. */
-static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void **state)
+TEST_WITH(test_groups_get_equal_memory_budgets_once_half_of_total_is_used, NULL, NULL)
 {
     struct consensus consensus;
     struct raft_group group = {.entry_memory_bytes = OWN_BYTES};
     struct libraft groups[GROUPS];
-    (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(groups, 0, sizeof groups);
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
@@ -46,12 +43,11 @@ static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void
 }
 
 /* A large snapshot postpones the next one, also if the node is short of memory. */
-static void test_large_snapshot_postpones_next_snapshot(void **state)
+TEST_WITH(test_large_snapshot_postpones_next_snapshot, NULL, NULL)
 {
     struct consensus consensus;
     struct raft_group owner = {.entry_memory_bytes = OWN_BYTES};
     struct libraft group;
-    (void)state;
     memset(&consensus, 0, sizeof consensus);
     memset(&group, 0, sizeof group);
     consensus.options.entry_memory_total_bytes = TOTAL_BYTES;
@@ -88,6 +84,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static uint64_t max_entry_bytes(void)
 {
     uint64_t peak_bytes = 0;
@@ -123,9 +121,8 @@ static uint64_t applied_bytes_in_memory(const struct raft_group *g)
 }
 
 /* libraft keeps one entry after a snapshot, however large it is. */
-static void test_batches_larger_than_budget_are_released_after_commit(void **state)
+TEST(test_batches_larger_than_budget_are_released_after_commit)
 {
-    (void)state;
     for (unsigned round = 0; round < 2; round++) {
         for (unsigned group = 0; group < GROUPS; group++)
             cluster_propose(cluster, cluster_leader(cluster, group), group, OWN_BYTES);
@@ -140,9 +137,8 @@ static void test_batches_larger_than_budget_are_released_after_commit(void **sta
 }
 
 /* These batches fit a Raft group's own budget but not its share, and the node alternates between the two. */
-static void test_entries_in_memory_are_counted_while_budget_alternates(void **state)
+TEST(test_entries_in_memory_are_counted_while_budget_alternates)
 {
-    (void)state;
     for (unsigned i = 0; i < 5 * GROUPS; i++) {
         cluster_propose(cluster, cluster_leader(cluster, i % GROUPS), i % GROUPS, OWN_BYTES * 2 / 5);
         sim_run_for(simulated.sim, 300ull * MS);
@@ -153,9 +149,8 @@ static void test_entries_in_memory_are_counted_while_budget_alternates(void **st
     }
 }
 
-static void test_entry_memory_stays_within_node_limit_under_load(void **state)
+TEST(test_entry_memory_stays_within_node_limit_under_load)
 {
-    (void)state;
     uint64_t peak_bytes = load_all(300);
     assert_true(peak_bytes > TOTAL_BYTES / 2);
     assert_true(peak_bytes <= TOTAL_BYTES);
@@ -170,9 +165,8 @@ static void test_entry_memory_stays_within_node_limit_under_load(void **state)
 }
 
 /* Entries that are loaded at startup count towards the limit too. */
-static void test_entry_memory_stays_within_node_limit_after_restart(void **state)
+TEST(test_entry_memory_stays_within_node_limit_after_restart)
 {
-    (void)state;
     load_all(300);
     simulated_settle(&simulated);
     simulated_kill_all(&simulated);
@@ -222,17 +216,15 @@ static uint64_t catchups(void)
     return count;
 }
 
-static void test_entries_that_all_followers_have_expire_under_load(void **state)
+TEST_WITH(test_entries_that_all_followers_have_expire_under_load, set_up_roomy, simulated_tear_down)
 {
-    (void)state;
     uint64_t bytes_per_sweep = load_steadily(6);
     assert_in_range(max_entry_bytes(), bytes_per_sweep / 2, bytes_per_sweep * 5 / 2);
     assert_int_equal(catchups(), 0);
 }
 
-static void test_idle_groups_free_their_entries_without_appending_and_resume(void **state)
+TEST_WITH(test_idle_groups_free_their_entries_without_appending_and_resume, set_up_roomy, simulated_tear_down)
 {
-    (void)state;
     load_steadily(2);
     simulated_settle(&simulated);
     uint64_t last_index = libraft_last_index(cluster->nodes[0].groups[0].group->libraft);
@@ -258,9 +250,8 @@ static void test_idle_groups_free_their_entries_without_appending_and_resume(voi
     simulated_settle(&simulated);
 }
 
-static void test_leader_keeps_the_entries_that_a_stopped_follower_lacks(void **state)
+TEST_WITH(test_leader_keeps_the_entries_that_a_stopped_follower_lacks, set_up_roomy, simulated_tear_down)
 {
-    (void)state;
     unsigned follower = simulated_follower(&simulated), leader = simulated_leader(&simulated);
     const struct libraft *lr = cluster->nodes[leader].groups[0].group->libraft;
     uint64_t last_index = libraft_last_index(lr);
@@ -273,7 +264,7 @@ static void test_leader_keeps_the_entries_that_a_stopped_follower_lacks(void **s
 
 /* The first entry counts as stored before it is durable. If a power loss took it and left a snapshot of it,
  * the replica would be corrupt. */
-static void test_group_without_a_first_leader_takes_no_snapshot(void **state)
+TEST_WITH(test_group_without_a_first_leader_takes_no_snapshot, NULL, simulated_tear_down)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, GROUPS);
@@ -284,23 +275,4 @@ static void test_group_without_a_first_leader_takes_no_snapshot(void **state)
     const struct libraft *lr = cluster->nodes[0].groups[0].group->libraft;
     assert_int_equal(libraft_last_index(lr), 1);
     assert_int_equal(lr->snapshot_index, 0);
-}
-
-int main(void)
-{
-#define TEST(name)  cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-#define ROOMY(name) cmocka_unit_test_setup_teardown(name, set_up_roomy, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_groups_get_equal_memory_budgets_once_half_of_total_is_used),
-        cmocka_unit_test(test_large_snapshot_postpones_next_snapshot),
-        TEST(test_batches_larger_than_budget_are_released_after_commit),
-        TEST(test_entries_in_memory_are_counted_while_budget_alternates),
-        TEST(test_entry_memory_stays_within_node_limit_under_load),
-        TEST(test_entry_memory_stays_within_node_limit_after_restart),
-        ROOMY(test_entries_that_all_followers_have_expire_under_load),
-        ROOMY(test_idle_groups_free_their_entries_without_appending_and_resume),
-        ROOMY(test_leader_keeps_the_entries_that_a_stopped_follower_lacks),
-        cmocka_unit_test_teardown(test_group_without_a_first_leader_takes_no_snapshot, simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,11 +5,9 @@
 #include "node/consensus/libraft_instance.h"
 #include "node/env/env_ops.h"
 #include "tests/unit/consensus/helper_message.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static uint64_t now_ns(struct env *env)
 {
@@ -25,10 +23,9 @@ static struct libraft instance;
 static struct raft_progress progress[3];
 static struct raft_transfer transfer;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     const uint32_t ids[] = {1, 2, 3};
-    (void)state;
     heap_install();
     memset(&consensus, 0, sizeof consensus);
     memset(&group, 0, sizeof group);
@@ -51,12 +48,13 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     raft_configuration_close(&instance.raft.configuration);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void lead(void)
 {
@@ -86,9 +84,8 @@ static struct message result_of(uint64_t term, uint64_t rejected)
     return message;
 }
 
-static void test_follower_acknowledges_only_entries_known_to_match_leader(void **state)
+TEST(test_follower_acknowledges_only_entries_known_to_match_leader)
 {
-    (void)state;
     struct message heartbeat = append_of(5, 10, 0);
     /* Entries 11 to 15 are a stale suffix. */
     struct raft_append_entries_result result = {.term = 5, .last_log_index = 15};
@@ -121,9 +118,8 @@ static void test_follower_acknowledges_only_entries_known_to_match_leader(void *
     assert_int_equal(result.last_log_index, 99);
 }
 
-static void test_leader_holds_responses_until_first_entry_of_its_term_is_stored(void **state)
+TEST(test_leader_holds_responses_until_first_entry_of_its_term_is_stored)
 {
-    (void)state;
     struct message result = result_of(5, 0);
     lead();
     group.leader.barrier_index = 20;
@@ -143,9 +139,8 @@ static void test_leader_holds_responses_until_first_entry_of_its_term_is_stored(
     assert_false(guard_own_term_commit(&instance, &result));
 }
 
-static void test_message_with_newer_term_is_held_while_writes_are_pending(void **state)
+TEST(test_message_with_newer_term_is_held_while_writes_are_pending)
 {
-    (void)state;
     struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.raft_group_id = 1},
                    now = {.raft_group_id = 1};
     assert_false(guard_term_hold(&instance, &newer)); /* No write is pending. */
@@ -168,9 +163,8 @@ static void test_message_with_newer_term_is_held_while_writes_are_pending(void *
     list_remove(&newer.node);
 }
 
-static void test_follower_skips_tick_while_writes_are_pending(void **state)
+TEST(test_follower_skips_tick_while_writes_are_pending)
 {
-    (void)state;
     assert_false(guard_tick_gate(&instance));
     instance.inflight = 1;
     assert_true(guard_tick_gate(&instance));
@@ -178,9 +172,8 @@ static void test_follower_skips_tick_while_writes_are_pending(void **state)
     assert_false(guard_tick_gate(&instance));
 }
 
-static void test_leader_delays_append_completion_until_majority_has_entries(void **state)
+TEST(test_leader_delays_append_completion_until_majority_has_entries)
 {
-    (void)state;
     struct append_op op = {.first = 21, .last = 30, .durable = true};
     lead();
     group.leader.barrier_index = 20;
@@ -203,9 +196,8 @@ static void test_leader_delays_append_completion_until_majority_has_entries(void
     assert_false(guard_release_step(&instance, &op));
 }
 
-static void test_follower_reports_commit_index_as_hint_on_log_conflict(void **state)
+TEST(test_follower_reports_commit_index_as_hint_on_log_conflict)
 {
-    (void)state;
     struct message append = append_of(5, 30, 1);
     struct raft_append_entries_result result = {.term = 5, .rejected = 30, .last_log_index = 40};
     instance.current = &append;
@@ -218,9 +210,8 @@ static void test_follower_reports_commit_index_as_hint_on_log_conflict(void **st
     assert_int_equal(result.last_log_index, 20);
 }
 
-static void test_vote_request_of_second_candidate_is_dropped_during_transfer(void **state)
+TEST(test_vote_request_of_second_candidate_is_dropped_during_transfer)
 {
-    (void)state;
     struct message vote = {.raft_group_id = 1};
     vote.type = MESSAGE_REQUEST_VOTE;
     vote.term = 5;
@@ -233,9 +224,8 @@ static void test_vote_request_of_second_candidate_is_dropped_during_transfer(voi
     assert_false(guard_one_vote(&instance, &vote));
 }
 
-static void test_uncommitted_configuration_postpones_snapshot(void **state)
+TEST(test_uncommitted_configuration_postpones_snapshot)
 {
-    (void)state;
     instance.raft.last_applied = 10;
     instance.raft.configuration_index = 1;
     assert_false(guard_configuration_snapshot(&instance));
@@ -245,9 +235,8 @@ static void test_uncommitted_configuration_postpones_snapshot(void **state)
     assert_int_equal(instance.raft.configuration_uncommitted_index, 0);
 }
 
-static void test_prevote_rejection_carries_at_least_current_term(void **state)
+TEST(test_prevote_rejection_carries_at_least_current_term)
 {
-    (void)state;
     struct raft_request_vote_result result = {.term = 3, .pre_vote = raft_tribool_true};
     guard_prevote_term(&instance, &result);
     assert_int_equal(result.term, 5);
@@ -256,9 +245,8 @@ static void test_prevote_rejection_carries_at_least_current_term(void **state)
     assert_int_equal(result.term, 6);
 }
 
-static void test_single_voter_guard_applies_only_to_sole_voter(void **state)
+TEST(test_single_voter_guard_applies_only_to_sole_voter)
 {
-    (void)state;
     struct raft_configuration single;
     const uint32_t self = 1, other = 2;
     assert_false(guard_single_voter(&instance, &instance.raft.configuration));
@@ -270,9 +258,8 @@ static void test_single_voter_guard_applies_only_to_sole_voter(void **state)
     raft_configuration_close(&single);
 }
 
-static void test_leader_retries_immediately_after_rejected_append(void **state)
+TEST(test_leader_retries_immediately_after_rejected_append)
 {
-    (void)state;
     struct message rejected = result_of(5, 7), accepted = result_of(5, 0);
     lead();
     progress[1].last_send = progress[2].last_send = 1000;
@@ -295,9 +282,8 @@ static struct append_entries *entries_from(struct message *message, uint64_t pre
     return a;
 }
 
-static void test_log_start_guard_removes_entries_covered_by_snapshot(void **state)
+TEST(test_log_start_guard_removes_entries_covered_by_snapshot)
 {
-    (void)state;
     struct message message;
     size_t live = heap_live_blocks();
     instance.raft.log.offset = 15;
@@ -346,24 +332,4 @@ static void test_log_start_guard_removes_entries_covered_by_snapshot(void **stat
     message_clear(&message);
     assert_int_equal(consensus_guard_counts(&consensus)[13], 3);
     assert_int_equal(heap_live_blocks(), live);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_follower_acknowledges_only_entries_known_to_match_leader),
-        TEST(test_leader_holds_responses_until_first_entry_of_its_term_is_stored),
-        TEST(test_message_with_newer_term_is_held_while_writes_are_pending),
-        TEST(test_follower_skips_tick_while_writes_are_pending),
-        TEST(test_leader_delays_append_completion_until_majority_has_entries),
-        TEST(test_follower_reports_commit_index_as_hint_on_log_conflict),
-        TEST(test_vote_request_of_second_candidate_is_dropped_during_transfer),
-        TEST(test_uncommitted_configuration_postpones_snapshot),
-        TEST(test_prevote_rejection_carries_at_least_current_term),
-        TEST(test_single_voter_guard_applies_only_to_sole_voter),
-        TEST(test_leader_retries_immediately_after_rejected_append),
-        TEST(test_log_start_guard_removes_entries_covered_by_snapshot),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,22 +2,20 @@
 #include "node/consensus/libraft/heap.h"
 #include "tests/unit/consensus/helper_message.h"
 #include <raft.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     heap_install();
     return 0;
 }
 
-static void test_freeing_entry_releases_its_slice(void **state)
+GROUP_FIXTURE(set_up, NULL);
+
+TEST(test_freeing_entry_releases_its_slice)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     struct slice bytes = slice_copy("batch", 5);
     struct slice *ref = heap_entry_create(slice_ref(bytes));
@@ -28,9 +26,8 @@ static void test_freeing_entry_releases_its_slice(void **state)
     slice_unref(&bytes);
 }
 
-static void test_freeing_batch_releases_all_slices(void **state)
+TEST(test_freeing_batch_releases_all_slices)
 {
-    (void)state;
     struct slice bytes = slice_copy("batch", 5);
     struct log_entry *refs = heap_batch_create(3);
     refs[0].bytes = slice_ref(bytes);
@@ -43,9 +40,8 @@ static void test_freeing_batch_releases_all_slices(void **state)
 
 /* This imitates libraft, which copies each received entry bytewise into a new block and then frees the
  * batch. */
-static void test_entry_copied_by_libraft_owns_one_reference(void **state)
+TEST(test_entry_copied_by_libraft_owns_one_reference)
 {
-    (void)state;
     struct slice bytes = slice_copy("batch", 5);
     struct log_entry *refs = heap_batch_create(1);
     refs[0].bytes = slice_ref(bytes);
@@ -61,9 +57,8 @@ static void test_entry_copied_by_libraft_owns_one_reference(void **state)
     slice_unref(&bytes);
 }
 
-static void test_plain_blocks_behave_like_malloc(void **state)
+TEST(test_plain_blocks_behave_like_malloc)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     char *p = raft_malloc(10);
     memcpy(p, "123456789", 10);
@@ -77,15 +72,4 @@ static void test_plain_blocks_behave_like_malloc(void **state)
     raft_free(zeros);
     raft_free(NULL);
     assert_int_equal(heap_live_blocks(), live);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_freeing_entry_releases_its_slice),
-        cmocka_unit_test(test_freeing_batch_releases_all_slices),
-        cmocka_unit_test(test_entry_copied_by_libraft_owns_one_reference),
-        cmocka_unit_test(test_plain_blocks_behave_like_malloc),
-    };
-    return cmocka_run_group_tests(tests, set_up, NULL);
 }

@@ -1,12 +1,9 @@
 /* Tests the speed and the order of catch-ups, in simulated time. */
 #include "node/consensus/consensus_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LIVE, OLD, GROUPS };
 enum {
@@ -27,6 +24,8 @@ static int set_up(void **state)
     *state = &simulated;
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static void set_disks(uint64_t sync_ns)
 {
@@ -99,9 +98,8 @@ static unsigned refill_ms(bool has_producer)
     return ms;
 }
 
-static void test_light_load_at_most_doubles_catchup_time_of_wiped_replica(void **state)
+TEST(test_light_load_at_most_doubles_catchup_time_of_wiped_replica)
 {
-    (void)state;
     open_cluster(3);
     set_disks(MS);
     fill(OLD);
@@ -111,9 +109,8 @@ static void test_light_load_at_most_doubles_catchup_time_of_wiped_replica(void *
 
 /* The leader backs off while it probes an unresponsive follower. That backoff must not delay the catch-up
  * after the follower restarts. */
-static void test_catchup_of_idle_partition_is_not_delayed_after_repeated_wipes(void **state)
+TEST(test_catchup_of_idle_partition_is_not_delayed_after_repeated_wipes)
 {
-    (void)state;
     open_cluster(3);
     fill(LIVE);
     simulated_propose(&simulated, 3, 100);
@@ -139,15 +136,13 @@ static unsigned congested_half_ms(unsigned nodes)
     return ms;
 }
 
-static void test_catchup_ignores_congestion_if_partition_has_no_spare_replica(void **state)
+TEST(test_catchup_ignores_congestion_if_partition_has_no_spare_replica)
 {
-    (void)state;
     assert_in_range(congested_half_ms(3), 700, 1100);
 }
 
-static void test_catchup_slows_under_congestion_if_partition_has_spare_replica(void **state)
+TEST(test_catchup_slows_under_congestion_if_partition_has_spare_replica)
 {
-    (void)state;
     assert_in_range(congested_half_ms(5), 5000, 8500);
 }
 
@@ -157,9 +152,8 @@ static bool has_caught_up(unsigned group)
 }
 
 /* Both Raft groups have five replicas. The group LIVE has four in sync, and the group OLD only three. */
-static void test_partition_with_fewest_in_sync_replicas_catches_up_first(void **state)
+TEST(test_partition_with_fewest_in_sync_replicas_catches_up_first)
 {
-    (void)state;
     open_cluster(5);
     simulated_kill(&simulated, BEHIND);
     fill(LIVE);
@@ -176,21 +170,4 @@ static void test_partition_with_fewest_in_sync_replicas_catches_up_first(void **
     assert_in_range(fetched_bytes(), FILL_BYTES - MIB, FILL_BYTES * 3 / 2);
     throttle_set_limits(&cluster->nodes[OTHER].throttle, THROTTLE_DEFAULT_LIMITS);
     simulated_settle(&simulated);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_light_load_at_most_doubles_catchup_time_of_wiped_replica, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_ignores_congestion_if_partition_has_no_spare_replica,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_slows_under_congestion_if_partition_has_spare_replica,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_partition_with_fewest_in_sync_replicas_catches_up_first, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_of_idle_partition_is_not_delayed_after_repeated_wipes,
-                                        set_up, simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,9 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/storage/log/log_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1, POSITION = 3000 };
 
@@ -36,6 +33,8 @@ static int set_up_snapshots(void **state)
 {
     return begin(state, 64 * 1024);
 }
+
+TEST_FIXTURE(set_up_snapshots, simulated_tear_down);
 
 /* ---- conditions ---- */
 
@@ -65,9 +64,13 @@ static bool end_is_known(unsigned node)
 
 /* ---- repair and votes ---- */
 
-static void test_corrupt_follower_is_repaired_from_leader(void **state)
+#define TEST_WITH_AND_WITHOUT_SNAPSHOTS(name)                                                                \
+    TEST_CASE(#name, name, set_up, simulated_tear_down, NULL);                                               \
+    TEST_CASE(#name " with snapshots", name, set_up_snapshots, simulated_tear_down, NULL);                   \
+    TEST_FUNCTION(name)
+
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_corrupt_follower_is_repaired_from_leader)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     simulated_kill(&simulated, victim);
@@ -83,9 +86,8 @@ static void test_corrupt_follower_is_repaired_from_leader(void **state)
 
 /* A read finds more corruption in the same loop iteration in which the repair would complete. The corrupt
  * flag must stay set. */
-static void test_failed_replica_keeps_corrupt_flag(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_failed_replica_keeps_corrupt_flag)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     struct test_node *node = &cluster->nodes[victim];
@@ -105,9 +107,8 @@ static void test_failed_replica_keeps_corrupt_flag(void **state)
 
 /* The replica's own snapshot is newer than the one that it receives, so the entries between the two are
  * applied again. */
-static void test_repair_reapplies_entries_if_received_snapshot_is_older(void **state)
+TEST(test_repair_reapplies_entries_if_received_snapshot_is_older)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     simulated_kill(&simulated, victim);
@@ -128,9 +129,8 @@ static void test_repair_reapplies_entries_if_received_snapshot_is_older(void **s
 }
 
 /* A corrupt replica and a lagging one form a majority, and neither has all committed entries. */
-static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_corrupt_replica_does_not_elect_lagging_replica)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated);
     unsigned intact = simulated_leader(&simulated);
@@ -154,9 +154,8 @@ static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
 
 /* The mark outlasts the loss if a read error was transient, or if the leader stops just after it has refilled
  * the log. The two marked replicas must not elect the lagging one, so one of them has to campaign. */
-static void test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_leader(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_leader)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned laggard = simulated_follower(&simulated);
     simulated_kill(&simulated, laggard);
@@ -177,9 +176,8 @@ static void test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_lead
     simulated_settle(&simulated);
 }
 
-static void test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated), leader = simulated_leader(&simulated);
     simulated_kill_all(&simulated);
@@ -194,9 +192,8 @@ static void test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown(
 /* The journal is replaced with an old copy, so the replica does not know how it voted in recent terms. The
  * entries of those terms are truncated because of the corruption. The replica must still notice that the
  * journal is outdated, from the term at which its log ended before the truncation. */
-static void test_corrupt_replica_does_not_vote_if_its_journal_is_outdated(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_corrupt_replica_does_not_vote_if_its_journal_is_outdated)
 {
-    (void)state;
     struct journal_group before;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated), first = simulated_leader(&simulated);
@@ -249,10 +246,9 @@ static bool has_first_entry_of_term(void *data)
 /* A follower first learns of a new term by receiving an entry of that term, and immediately loses power.
  * After the restart its journal must not look outdated, so the term must reach the journal before the entry
  * reaches the log. */
-static void test_power_loss_at_term_change_does_not_mark_replica_corrupt(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_power_loss_at_term_change_does_not_mark_replica_corrupt)
 {
     enum { ROUNDS = 40, STEP_NS = 100000 };
-    (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         unsigned from = await_leader(), victim = simulated_follower(&simulated);
         struct transfer_test h = {.to = NODES - from - victim, .victim = victim};
@@ -274,9 +270,8 @@ static void test_power_loss_at_term_change_does_not_mark_replica_corrupt(void **
     }
 }
 
-static void test_two_corrupt_replicas_are_repaired(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_two_corrupt_replicas_are_repaired)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned intact = simulated_follower(&simulated);
     simulated_kill_all(&simulated);
@@ -297,10 +292,9 @@ static bool has_asked_for_patch(void *data)
 }
 
 /* Both corrupt replicas lose power while they are patched, at a different moment in each round. */
-static void test_repair_survives_power_loss(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_repair_survives_power_loss)
 {
     enum { ROUNDS = 6, STEP_NS = 800000 };
-    (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         simulated_fill(&simulated);
         unsigned intact = simulated_follower(&simulated);
@@ -324,9 +318,8 @@ static void test_repair_survives_power_loss(void **state)
 
 /* The corrupt replica and one intact replica can elect a leader. The repair completes even if that leader is
  * restarted repeatedly. */
-static void test_repair_completes_despite_leader_restarts(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_repair_completes_despite_leader_restarts)
 {
-    (void)state;
     simulated_fill(&simulated);
     unsigned victim = simulated_follower(&simulated), leader = simulated_leader(&simulated);
     simulated_kill_all(&simulated);
@@ -378,9 +371,8 @@ static unsigned begin_to_start_over(void)
     return victim;
 }
 
-static void test_replica_that_discarded_its_log_still_votes(void **state)
+TEST(test_replica_that_discarded_its_log_still_votes)
 {
-    (void)state;
     unsigned victim = begin_to_start_over();
     unsigned leader = simulated_leader(&simulated), other = NODES - victim - leader;
     sim_run_for(simulated.sim, 5ull * MS);
@@ -397,9 +389,8 @@ static void test_replica_that_discarded_its_log_still_votes(void **state)
 }
 
 /* One replica has discarded its log and another one is corrupt, but no data is lost. */
-static void test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt(void **state)
+TEST(test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt)
 {
-    (void)state;
     unsigned victim = begin_to_start_over();
     unsigned leader = simulated_leader(&simulated);
     sim_run_for(simulated.sim, 5ull * MS);
@@ -412,9 +403,8 @@ static void test_intact_replica_is_elected_when_other_logs_are_discarded_or_corr
 }
 
 /* A wiped replica has no stored term. It must not conclude from this that it is up to date. */
-static void test_wiped_replica_waits_for_intact_leader(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_wiped_replica_waits_for_intact_leader)
 {
-    (void)state;
     unsigned laggard = simulated_follower(&simulated), intact = simulated_leader(&simulated);
     unsigned wiped = NODES - laggard - intact;
     simulated_kill(&simulated, laggard);
@@ -430,9 +420,8 @@ static void test_wiped_replica_waits_for_intact_leader(void **state)
     simulated_await_repair(&simulated, wiped);
 }
 
-static void test_failing_disk_stops_only_its_replica(void **state)
+TEST_WITH_AND_WITHOUT_SNAPSHOTS(test_failing_disk_stops_only_its_replica)
 {
-    (void)state;
     simulated_propose(&simulated, 50, 1000);
     unsigned leader = simulated_leader(&simulated);
     struct test_group *t = &cluster->nodes[leader].groups[0];
@@ -448,28 +437,4 @@ static void test_failing_disk_stops_only_its_replica(void **state)
     simulated_propose(&simulated, 50, 100);
     assert_true(cluster->acked >= acked + 50);
     assert_true(cluster_leader(cluster, 0)->id != leader + 1);
-}
-
-int main(void)
-{
-#define WITH_SNAPSHOTS(name) cmocka_unit_test_setup_teardown(name, set_up_snapshots, simulated_tear_down)
-#define TEST(name)           cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down), WITH_SNAPSHOTS(name)
-    const struct CMUnitTest tests[] = {
-        TEST(test_corrupt_follower_is_repaired_from_leader),
-        TEST(test_failed_replica_keeps_corrupt_flag),
-        WITH_SNAPSHOTS(test_repair_reapplies_entries_if_received_snapshot_is_older),
-        TEST(test_corrupt_replica_does_not_elect_lagging_replica),
-        TEST(test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_leader),
-        TEST(test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown),
-        TEST(test_corrupt_replica_does_not_vote_if_its_journal_is_outdated),
-        TEST(test_power_loss_at_term_change_does_not_mark_replica_corrupt),
-        TEST(test_two_corrupt_replicas_are_repaired),
-        TEST(test_repair_survives_power_loss),
-        TEST(test_repair_completes_despite_leader_restarts),
-        WITH_SNAPSHOTS(test_replica_that_discarded_its_log_still_votes),
-        WITH_SNAPSHOTS(test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt),
-        TEST(test_wiped_replica_waits_for_intact_leader),
-        TEST(test_failing_disk_stops_only_its_replica),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

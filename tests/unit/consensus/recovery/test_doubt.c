@@ -5,12 +5,9 @@
 #include "node/env/sabotage.h"
 #include "node/storage/journal/journal_doubt.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1, PAYLOAD = 1000 };
 
@@ -85,7 +82,9 @@ static struct roles corrupt_last_write(void **state)
     return r;
 }
 
-static void test_replica_in_doubt_waits_for_the_voter_that_may_have_the_entry(void **state)
+TEST_FIXTURE(NULL, simulated_tear_down);
+
+TEST(test_replica_in_doubt_waits_for_the_voter_that_may_have_the_entry)
 {
     struct roles r = corrupt_last_write(state);
     assert_false(leads_within(3000));
@@ -97,7 +96,7 @@ static void test_replica_in_doubt_waits_for_the_voter_that_may_have_the_entry(vo
     expect_recovery();
 }
 
-static void test_sabotage_elects_a_leader_without_the_entry(void **state)
+TEST(test_sabotage_elects_a_leader_without_the_entry)
 {
     struct roles r = corrupt_last_write(state);
     cluster->nodes[r.victim].env->sabotage = SABOTAGE_DOUBT_IGNORED;
@@ -105,7 +104,7 @@ static void test_sabotage_elects_a_leader_without_the_entry(void **state)
     assert_false(leader_has_record());
 }
 
-static void test_forced_recovery_ends_the_wait(void **state)
+TEST(test_forced_recovery_ends_the_wait)
 {
     struct roles r = corrupt_last_write(state);
     assert_false(leads_within(1000));
@@ -116,7 +115,7 @@ static void test_forced_recovery_ends_the_wait(void **state)
     assert_true(leads_within(3000));
 }
 
-static void test_replica_in_doubt_elects_a_candidate_that_has_the_entry(void **state)
+TEST(test_replica_in_doubt_elects_a_candidate_that_has_the_entry)
 {
     begin(state, NODES);
     simulated_corrupt(&simulated, 0, commit_and_kill());
@@ -125,7 +124,7 @@ static void test_replica_in_doubt_elects_a_candidate_that_has_the_entry(void **s
 }
 
 /* With every size of a Raft group, only the last replica keeps the record. An only replica just continues. */
-static void test_one_intact_copy_is_enough(void **state)
+TEST(test_one_intact_copy_is_enough)
 {
     for (unsigned nodes = 1; nodes <= MAX_NODES; nodes++) {
         if (nodes > 1)
@@ -161,14 +160,14 @@ static void lose_tails(void **state, unsigned nodes)
     simulated_start(&simulated, 2);
 }
 
-static void test_lost_tails_of_a_majority_are_settled_once_all_have_reported(void **state)
+TEST(test_lost_tails_of_a_majority_are_settled_once_all_have_reported)
 {
     lose_tails(state, NODES - 1);
     expect_recovery();
     assert_int_equal(cluster->hole.first_index, 0);
 }
 
-static void test_lost_tails_on_all_nodes_wait_until_they_are_given_up(void **state)
+TEST(test_lost_tails_on_all_nodes_wait_until_they_are_given_up)
 {
     lose_tails(state, NODES);
     assert_false(leads_within(5000));
@@ -182,7 +181,7 @@ static void test_lost_tails_on_all_nodes_wait_until_they_are_given_up(void **sta
     expect_recovery();
 }
 
-static void test_awaited_voter_is_named_only_while_a_majority_responds(void **state)
+TEST(test_awaited_voter_is_named_only_while_a_majority_responds)
 {
     struct roles r = corrupt_last_write(state);
     assert_false(leads_within(1000));
@@ -196,7 +195,7 @@ static void test_awaited_voter_is_named_only_while_a_majority_responds(void **st
     assert_int_equal(raft_group_awaited_voter(group_of(r.victim)), 0);
 }
 
-static void test_synced_entry_without_a_copy_is_not_given_up(void **state)
+TEST(test_synced_entry_without_a_copy_is_not_given_up)
 {
     begin(state, NODES);
     uint64_t position = log_size_bytes(raft_group_log(group_of(0))) - PAYLOAD / 2;
@@ -208,7 +207,7 @@ static void test_synced_entry_without_a_copy_is_not_given_up(void **state)
 }
 
 /* The leader stores many records. One follower is in doubt about the first, and the other gets none. */
-static void test_hole_after_the_doubtful_entries_of_a_peer_is_no_loss(void **state)
+TEST(test_hole_after_the_doubtful_entries_of_a_peer_is_no_loss)
 {
     begin(state, NODES);
     const unsigned leader = simulated_leader(&simulated), doubter = simulated_follower(&simulated);
@@ -258,28 +257,8 @@ static unsigned count_waits(unsigned cuts, uint64_t pause_ns)
     return waits;
 }
 
-static void test_power_cuts_need_no_operator_once_all_nodes_are_back(void **state)
+TEST(test_power_cuts_need_no_operator_once_all_nodes_are_back)
 {
     begin(state, NODES);
     assert_true(count_waits(24, MS / 10) > 0);
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, simulated_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_replica_in_doubt_waits_for_the_voter_that_may_have_the_entry),
-        TEST(test_sabotage_elects_a_leader_without_the_entry),
-        TEST(test_forced_recovery_ends_the_wait),
-        TEST(test_replica_in_doubt_elects_a_candidate_that_has_the_entry),
-        TEST(test_one_intact_copy_is_enough),
-        TEST(test_lost_tails_of_a_majority_are_settled_once_all_have_reported),
-        TEST(test_lost_tails_on_all_nodes_wait_until_they_are_given_up),
-        TEST(test_awaited_voter_is_named_only_while_a_majority_responds),
-        TEST(test_synced_entry_without_a_copy_is_not_given_up),
-        TEST(test_hole_after_the_doubtful_entries_of_a_peer_is_no_loss),
-        TEST(test_power_cuts_need_no_operator_once_all_nodes_are_back),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,13 +3,10 @@
 #include "node/consensus/libraft_instance.h"
 #include "node/storage/log/log_rewrite.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1, BUDGET = 64 * 1024, PAYLOAD = 20000 };
 
@@ -40,6 +37,8 @@ static int set_up(void **state)
     bring_up(NODES);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static int set_up_alone(void **state)
 {
@@ -190,9 +189,8 @@ static void resume_catchup(void)
 
 /* ---- tests ---- */
 
-static void test_catchup_that_begins_inside_gap_shortens_it(void **state)
+TEST(test_catchup_that_begins_inside_gap_shortens_it)
 {
-    (void)state;
     uint64_t last = log_last_index(group(behind)->log);
     fall_behind(60);
     compact(leader, 0, 0);
@@ -204,9 +202,8 @@ static void test_catchup_that_begins_inside_gap_shortens_it(void **state)
     assert_recovers(behind);
 }
 
-static void test_catchup_that_ends_inside_gap_shortens_it(void **state)
+TEST(test_catchup_that_ends_inside_gap_shortens_it)
 {
-    (void)state;
     fall_behind(60);
     simulated_start(&simulated, behind);
     assert_true(simulated_run_until(&simulated, 5000, is_fetching, NULL));
@@ -221,9 +218,8 @@ static void test_catchup_that_ends_inside_gap_shortens_it(void **state)
     assert_recovers(behind);
 }
 
-static void test_thinned_batches_do_not_contradict_originals(void **state)
+TEST(test_thinned_batches_do_not_contradict_originals)
 {
-    (void)state;
     fall_behind(60);
     compact(leader, 0, 1);
     simulated_start(&simulated, behind);
@@ -232,9 +228,8 @@ static void test_thinned_batches_do_not_contradict_originals(void **state)
     assert_recovers(behind);
 }
 
-static void test_catchup_continues_after_leader_compacts_between_chunks(void **state)
+TEST(test_catchup_continues_after_leader_compacts_between_chunks)
 {
-    (void)state;
     simulated_propose(&simulated, 40, PAYLOAD);
     compact(behind, 4, 3);
     fall_behind(300);
@@ -258,9 +253,8 @@ static void fetch_some_gaps(void)
     fetch_up_to(100);
 }
 
-static void test_catchup_resumes_after_power_loss_with_gaps_above_snapshot(void **state)
+TEST(test_catchup_resumes_after_power_loss_with_gaps_above_snapshot)
 {
-    (void)state;
     fetch_some_gaps();
     restart(behind);
     assert_true(log_last_index(group(behind)->log) >= 100);
@@ -269,9 +263,8 @@ static void test_catchup_resumes_after_power_loss_with_gaps_above_snapshot(void 
 }
 
 /* An ordinary append clears the mark and truncates the fetched entries. Only the former became durable. */
-static void test_fetched_gaps_that_lost_their_mark_are_not_loaded(void **state)
+TEST(test_fetched_gaps_that_lost_their_mark_are_not_loaded)
 {
-    (void)state;
     fetch_some_gaps();
     pause_catchup();
     journal_put_fetched(cluster->nodes[behind].journal, GROUP_ID, 0, 0);
@@ -281,9 +274,8 @@ static void test_fetched_gaps_that_lost_their_mark_are_not_loaded(void **state)
     assert_recovers(behind);
 }
 
-static void test_restarted_leader_serves_rewritten_entries_only_by_catchup(void **state)
+TEST(test_restarted_leader_serves_rewritten_entries_only_by_catchup)
 {
-    (void)state;
     simulated_kill(&simulated, behind);
     simulated_propose(&simulated, 600, 1000);
     for (unsigned node = 0; node < NODES; node++) {
@@ -300,9 +292,8 @@ static void test_restarted_leader_serves_rewritten_entries_only_by_catchup(void 
 }
 
 /* Gaps lower the average size of an entry, from which the number of entries to load is estimated. */
-static void test_restart_after_many_removed_entries_keeps_memory_budget(void **state)
+TEST_WITH(test_restart_after_many_removed_entries_keeps_memory_budget, set_up_alone, simulated_tear_down)
 {
-    (void)state;
     simulated_propose(&simulated, 8000, 10);
     compact(leader, 0, 0);
     uint64_t from = log_last_index(group(leader)->log);
@@ -323,9 +314,8 @@ static void corrupt_first_segment(unsigned node)
     simulated_await_open(&simulated, node);
 }
 
-static void test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one(void **state)
+TEST(test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one)
 {
-    (void)state;
     simulated_propose(&simulated, 100, PAYLOAD);
     compact(behind, 4, 3);
     compact(leader, 50, 0);
@@ -337,9 +327,8 @@ static void test_corrupt_compacted_replica_is_repaired_from_differently_compacte
     assert_recovers(behind);
 }
 
-static void test_only_replica_restarts_with_compacted_log(void **state)
+TEST_WITH(test_only_replica_restarts_with_compacted_log, set_up_alone, simulated_tear_down)
 {
-    (void)state;
     simulated_propose(&simulated, 100, PAYLOAD);
     compact(leader, 4, 3);
     restart(leader);
@@ -372,9 +361,8 @@ static struct slice copy_snapshot(void)
     return slice_copy(state.snapshot.data, state.snapshot.size);
 }
 
-static void test_only_replica_with_too_old_snapshot_keeps_its_records(void **state)
+TEST_WITH(test_only_replica_with_too_old_snapshot_keeps_its_records, set_up_alone, simulated_tear_down)
 {
-    (void)state;
     simulated_propose(&simulated, 10, PAYLOAD);
     struct slice snapshots[] = {copy_snapshot(), {0}};
     assert_true(snapshots[0].size > 0);
@@ -389,24 +377,4 @@ static void test_only_replica_with_too_old_snapshot_keeps_its_records(void **sta
         restart_with_snapshot(snapshots[i % 2]);
     }
     slice_unref(&snapshots[0]);
-}
-
-int main(void)
-{
-#define TEST(name)  cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-#define ALONE(name) cmocka_unit_test_setup_teardown(name, set_up_alone, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_catchup_that_begins_inside_gap_shortens_it),
-        TEST(test_catchup_that_ends_inside_gap_shortens_it),
-        TEST(test_thinned_batches_do_not_contradict_originals),
-        TEST(test_catchup_continues_after_leader_compacts_between_chunks),
-        TEST(test_catchup_resumes_after_power_loss_with_gaps_above_snapshot),
-        TEST(test_fetched_gaps_that_lost_their_mark_are_not_loaded),
-        TEST(test_restarted_leader_serves_rewritten_entries_only_by_catchup),
-        TEST(test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one),
-        ALONE(test_restart_after_many_removed_entries_keeps_memory_budget),
-        ALONE(test_only_replica_restarts_with_compacted_log),
-        ALONE(test_only_replica_with_too_old_snapshot_keeps_its_records),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

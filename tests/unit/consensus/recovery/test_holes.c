@@ -5,14 +5,11 @@
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, ENTRIES = 150, PAYLOAD = 1000, PAGE = 4096 };
 enum damage { FLIPPED_BIT, LOST_WRITE, UNREADABLE_PAGE, DAMAGES };
@@ -668,23 +665,20 @@ static void the_last_copy_is_behind_a_hole(void)
     assert_true(has_record(1, FIRST_ERASED + 1));
 }
 
-static void test_blocked_log_serves_the_entries_behind_its_hole(void **state)
+TEST(test_blocked_log_serves_the_entries_behind_its_hole)
 {
-    (void)state;
     variant = (struct variant){FLIPPED_BIT, .is_stopped = true};
     run_variant(the_last_copy_is_behind_a_hole);
 }
 
-static void test_hole_without_entries_is_removed(void **state)
+TEST(test_hole_without_entries_is_removed)
 {
-    (void)state;
     variant = (struct variant){.is_stopped = true, .lacks_index = true};
     run_variant(the_last_entry_of_the_hole_is_a_copy);
 }
 
-static void test_two_holes_with_different_snapshots_are_given_up(void **state)
+TEST(test_two_holes_with_different_snapshots_are_given_up)
 {
-    (void)state;
     for (enum damage kind = 0; kind < DAMAGES; kind++) {
         variant = (struct variant){.damage = kind};
         simulated_init(&simulated, NODES, 1);
@@ -703,35 +697,30 @@ static void run_variants(void (*test)(void))
     }
 }
 
-static void test_entries_with_one_intact_copy_need_no_operator(void **state)
+TEST(test_entries_with_one_intact_copy_need_no_operator)
 {
-    (void)state;
     run_variants(different_holes_are_patched);
 }
 
-static void test_only_the_entries_without_a_copy_are_given_up(void **state)
+TEST(test_only_the_entries_without_a_copy_are_given_up)
 {
-    (void)state;
     run_variants(the_same_hole_waits_for_the_owner);
 }
 
-static void test_batch_between_two_holes_repairs_the_other_replicas(void **state)
+TEST(test_batch_between_two_holes_repairs_the_other_replicas)
 {
-    (void)state;
     run_stopped_variants(the_last_copy_is_an_island);
     run_stopped_variants(a_copy_of_lost_batches_hides_the_island);
     run_stopped_variants(a_copy_of_later_batches_hides_the_island);
 }
 
-static void test_batches_between_lost_ones_are_kept(void **state)
+TEST(test_batches_between_lost_ones_are_kept)
 {
-    (void)state;
     run_stopped_variants(islands_outlast_a_loss);
 }
 
-static void test_oldest_segment_without_header_and_first_batch_is_patched(void **state)
+TEST(test_oldest_segment_without_header_and_first_batch_is_patched)
 {
-    (void)state;
     for (enum damage kind = 0; kind < DAMAGES; kind++) {
         variant = (struct variant){kind, true, true, true};
         run_variant(the_oldest_segment_lacks_its_offset);
@@ -739,9 +728,8 @@ static void test_oldest_segment_without_header_and_first_batch_is_patched(void *
     run_variant(the_oldest_segment_lacks_its_term);
 }
 
-static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **state)
+TEST(test_oldest_segments_deleted_with_their_indexes_are_fetched)
 {
-    (void)state;
     variant = (struct variant){LOST_WRITE, true, true, true};
     run_variant(the_first_segments_are_deleted);
     run_variant(the_oldest_retained_segments_are_deleted);
@@ -750,68 +738,40 @@ static void test_oldest_segments_deleted_with_their_indexes_are_fetched(void **s
     run_variant(the_power_fails_while_the_oldest_segment_is_fetched);
 }
 
-static void test_log_that_begins_with_a_hole_reports_its_deleted_entries(void **state)
+TEST(test_log_that_begins_with_a_hole_reports_its_deleted_entries)
 {
-    (void)state;
     variant = (struct variant){FLIPPED_BIT, true, true, true};
     run_variant(a_log_begins_with_a_hole);
 }
 
-static void test_hole_before_a_segment_without_an_offset_is_no_tail(void **state)
+TEST(test_hole_before_a_segment_without_an_offset_is_no_tail)
 {
-    (void)state;
     variant = (struct variant){FLIPPED_BIT, true, true, true};
     run_variant(the_last_copy_follows_a_segment_without_an_offset);
     run_variant(no_replica_has_the_offset_of_a_segment);
 }
 
-static void test_replica_with_a_last_copy_does_not_truncate(void **state)
+TEST(test_replica_with_a_last_copy_does_not_truncate)
 {
-    (void)state;
     variant = (struct variant){FLIPPED_BIT, true, true, true};
     run_variant(the_last_copy_is_behind_a_deleted_entry);
 }
 
-static void test_longer_holes_of_unknown_length_are_not_reported_as_lost(void **state)
+TEST(test_longer_holes_of_unknown_length_are_not_reported_as_lost)
 {
-    (void)state;
     variant = (struct variant){.is_stopped = true, .lacks_index = true};
     run_variant(the_shortest_hole_is_the_loss);
 }
 
-static void test_large_batch_with_a_wrong_offset_does_not_end_a_hole(void **state)
+TEST(test_large_batch_with_a_wrong_offset_does_not_end_a_hole)
 {
-    (void)state;
     variant = (struct variant){.is_stopped = true, .lacks_index = true};
     run_variant(a_large_batch_has_a_wrong_offset);
 }
 
 /* The page cache must not hide that the disk still has the hole. */
-static void test_patch_whose_sync_failed_is_repeated(void **state)
+TEST(test_patch_whose_sync_failed_is_repeated)
 {
-    (void)state;
     variant = (struct variant){FLIPPED_BIT, .is_stopped = true};
     run_variant(the_sync_of_a_patch_fails);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_patch_whose_sync_failed_is_repeated),
-        cmocka_unit_test(test_entries_with_one_intact_copy_need_no_operator),
-        cmocka_unit_test(test_blocked_log_serves_the_entries_behind_its_hole),
-        cmocka_unit_test(test_hole_without_entries_is_removed),
-        cmocka_unit_test(test_two_holes_with_different_snapshots_are_given_up),
-        cmocka_unit_test(test_only_the_entries_without_a_copy_are_given_up),
-        cmocka_unit_test(test_batch_between_two_holes_repairs_the_other_replicas),
-        cmocka_unit_test(test_batches_between_lost_ones_are_kept),
-        cmocka_unit_test(test_hole_before_a_segment_without_an_offset_is_no_tail),
-        cmocka_unit_test(test_longer_holes_of_unknown_length_are_not_reported_as_lost),
-        cmocka_unit_test(test_large_batch_with_a_wrong_offset_does_not_end_a_hole),
-        cmocka_unit_test(test_oldest_segment_without_header_and_first_batch_is_patched),
-        cmocka_unit_test(test_oldest_segments_deleted_with_their_indexes_are_fetched),
-        cmocka_unit_test(test_log_that_begins_with_a_hole_reports_its_deleted_entries),
-        cmocka_unit_test(test_replica_with_a_last_copy_does_not_truncate),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

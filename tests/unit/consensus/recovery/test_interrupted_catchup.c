@@ -4,13 +4,10 @@
 #include "node/storage/log/log_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1, BUDGET = 64 * 1024, PAYLOAD = 20000, BATCHES = 400 };
 
@@ -39,6 +36,8 @@ static int set_up(void **state)
     simulated_start(&simulated, behind);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static struct raft_group *group(void)
 {
@@ -79,9 +78,8 @@ static void fetch_more_than(unsigned entries)
     assert_true(simulated_run_until(&simulated, 20000, has_fetched, &entries));
 }
 
-static void test_fetched_entries_are_not_loaded_after_restart(void **state)
+TEST(test_fetched_entries_are_not_loaded_after_restart)
 {
-    (void)state;
     fetch_more_than(BATCHES / 2);
     restart();
     assert_true(bytes_in_memory() < BUDGET);
@@ -90,9 +88,8 @@ static void test_fetched_entries_are_not_loaded_after_restart(void **state)
 }
 
 /* The catch-up resumes after the fetched entries, and does not fetch them again. */
-static void test_catchup_resumes_after_restart_without_refetching(void **state)
+TEST(test_catchup_resumes_after_restart_without_refetching)
 {
-    (void)state;
     uint64_t twice = 0;
     for (unsigned round = 1; round <= 3; round++) {
         fetch_more_than(round * BATCHES / 5);
@@ -128,18 +125,16 @@ static void check_entries_survive_restart(void)
     simulated_settle(&simulated);
 }
 
-static void test_fetched_entries_survive_restart_once_snapshot_is_installed(void **state)
+TEST(test_fetched_entries_survive_restart_once_snapshot_is_installed)
 {
-    (void)state;
     fetch_more_than(BATCHES / 2);
     assert_true(fetched_from() != 0);
     simulated_settle(&simulated);
     check_entries_survive_restart();
 }
 
-static void test_entries_that_replace_fetched_entries_survive_restart(void **state)
+TEST(test_entries_that_replace_fetched_entries_survive_restart)
 {
-    (void)state;
     fetch_more_than(BATCHES / 2);
     uint64_t had = log_last_index(raft_group_log(group()));
     struct test_node *leader = cluster_leader(cluster, 0);
@@ -153,9 +148,8 @@ static void test_entries_that_replace_fetched_entries_survive_restart(void **sta
 }
 
 /* The serving replica receives the request for the next chunk while it reopens its log. */
-static void test_catchup_completes_after_serving_replica_reopens(void **state)
+TEST(test_catchup_completes_after_serving_replica_reopens)
 {
-    (void)state;
     fetch_more_than(BATCHES / 5);
     node_reopen_group(cluster_leader(cluster, 0), 0);
     simulated_settle(&simulated);
@@ -168,9 +162,8 @@ static bool is_fetching(void *data)
 }
 
 /* A disk may stay full for hours while a thousand replicas wait to catch up, so they must not busy-wait. */
-static void test_catchup_waits_for_journal_without_polling(void **state)
+TEST(test_catchup_waits_for_journal_without_polling)
 {
-    (void)state;
     enum { SECONDS = 3, ITERATIONS_PER_S = 500 }; /* This allows for heartbeats and other timers. */
     assert_true(simulated_run_until(&simulated, 5000, is_fetching, NULL));
     group()->fetched.sequence = UINT64_MAX; /* The record never becomes durable. */
@@ -190,9 +183,8 @@ static bool has_rolled_back(void *data)
 }
 
 /* After the crash, the entries that the truncation did not remove must not count as fetched and committed. */
-static void test_conflicting_entries_stay_removed_after_crash_in_next_catchup(void **state)
+TEST(test_conflicting_entries_stay_removed_after_crash_in_next_catchup)
 {
-    (void)state;
     simulated_settle(&simulated);
     struct test_node *deposed = cluster_leader(cluster, 0);
     behind = deposed->id - 1;
@@ -223,7 +215,7 @@ static void test_conflicting_entries_stay_removed_after_crash_in_next_catchup(vo
 }
 
 /* Its log may have the last intact copy of an entry, so the replica must not start over. */
-static void test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader(void **state)
+TEST_WITH(test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader, NULL, simulated_tear_down)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
@@ -247,21 +239,4 @@ static void test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader
     simulated_settle(&simulated);
     assert_int_equal(group()->consensus->counts.catchups_done, 1);
     assert_int_equal(log_first_index(raft_group_log(group())), 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_fetched_entries_are_not_loaded_after_restart),
-        TEST(test_catchup_resumes_after_restart_without_refetching),
-        TEST(test_fetched_entries_survive_restart_once_snapshot_is_installed),
-        TEST(test_entries_that_replace_fetched_entries_survive_restart),
-        TEST(test_catchup_completes_after_serving_replica_reopens),
-        TEST(test_catchup_waits_for_journal_without_polling),
-        TEST(test_conflicting_entries_stay_removed_after_crash_in_next_catchup),
-        cmocka_unit_test_teardown(test_catchup_keeps_a_log_that_overlaps_the_trimmed_log_of_the_leader,
-                                  simulated_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

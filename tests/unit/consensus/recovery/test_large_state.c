@@ -2,12 +2,9 @@
  * tests use simulated disks. */
 #include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, LARGE_BYTES = 12 << 20 };
 
@@ -23,6 +20,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static unsigned leave_one_behind(void)
 {
     unsigned behind = cluster_leader(cluster, 0)->id % NODES;
@@ -31,9 +30,8 @@ static unsigned leave_one_behind(void)
     return behind;
 }
 
-static void test_large_snapshot_is_installed(void **state)
+TEST(test_large_snapshot_is_installed)
 {
-    (void)state;
     unsigned behind = leave_one_behind();
     cluster->state_bytes = LARGE_BYTES;
     simulated_propose(&simulated, 40, 1000);
@@ -49,9 +47,8 @@ static void on_snapshot(struct raft_io_snapshot_get *req, struct raft_snapshot *
 }
 
 /* libraft requests the snapshot for a lagging follower with each append, even if that follower is down. */
-static void test_snapshot_is_not_read_for_dead_replica(void **state)
+TEST(test_snapshot_is_not_read_for_dead_replica)
 {
-    (void)state;
     (void)leave_one_behind();
     struct raft_group *g = cluster_leader(cluster, 0)->groups[0].group;
     int status = 0;
@@ -66,9 +63,8 @@ static bool is_fetching(void *node)
     return ((struct test_node *)node)->consensus->counts.catchup_bytes > 0;
 }
 
-static void test_snapshot_above_frame_limit_is_fetched_once(void **state)
+TEST(test_snapshot_above_frame_limit_is_fetched_once)
 {
-    (void)state;
     unsigned behind = leave_one_behind();
     cluster->state_bytes = 65 << 20;
     simulated_propose(&simulated, 40, 1000);
@@ -77,9 +73,8 @@ static void test_snapshot_above_frame_limit_is_fetched_once(void **state)
     assert_in_range(cluster->nodes[behind].consensus->counts.catchup_bytes, 65 << 20, 66 << 20);
 }
 
-static void test_snapshot_fetch_from_killed_leader_restarts_with_the_next(void **state)
+TEST(test_snapshot_fetch_from_killed_leader_restarts_with_the_next)
 {
-    (void)state;
     unsigned behind = leave_one_behind();
     struct test_node *node = &cluster->nodes[behind];
     cluster->state_bytes = LARGE_BYTES;
@@ -90,16 +85,4 @@ static void test_snapshot_fetch_from_killed_leader_restarts_with_the_next(void *
     simulated_kill(&simulated, simulated_leader(&simulated));
     assert_true(simulated_run_until(&simulated, 20000, simulated_is_settled, &simulated));
     assert_int_equal(node->consensus->snapshot_fetch_bytes, 0);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_large_snapshot_is_installed),
-        TEST(test_snapshot_is_not_read_for_dead_replica),
-        TEST(test_snapshot_above_frame_limit_is_fetched_once),
-        TEST(test_snapshot_fetch_from_killed_leader_restarts_with_the_next),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

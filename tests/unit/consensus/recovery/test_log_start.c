@@ -3,11 +3,9 @@
  * appending such entries again. These tests use simulated disks. */
 #include "node/consensus/libraft_instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -22,6 +20,8 @@ static int set_up(void **state)
     simulated_bring_up(&simulated);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static struct raft_group *leader_group(void)
 {
@@ -83,16 +83,14 @@ static void follower_survives_from(uint64_t next_index)
                      libraft_applied_index(leader_group()->libraft));
 }
 
-static void test_resend_from_first_entry_is_accepted(void **state)
+TEST(test_resend_from_first_entry_is_accepted)
 {
-    (void)state;
     compact_followers_only();
     follower_survives_from(1);
 }
 
-static void test_resend_from_compacted_entry_is_accepted(void **state)
+TEST(test_resend_from_compacted_entry_is_accepted)
 {
-    (void)state;
     compact_followers_only();
     uint64_t offset = libraft_compacted_index(a_follower()->group->libraft);
     follower_survives_from(2);
@@ -102,9 +100,8 @@ static void test_resend_from_compacted_entry_is_accepted(void **state)
 }
 
 /* The leader's log needs several messages, and the first ends before the follower's snapshot. */
-static void test_resend_in_several_chunks_is_accepted(void **state)
+TEST(test_resend_in_several_chunks_is_accepted)
 {
-    (void)state;
     compact_followers_only();
     simulated_propose(&simulated, 1500, 1000); /* This is more than fits into one message. */
     simulated_settle(&simulated);
@@ -140,38 +137,21 @@ static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
     assert_true(follower->failed);
 }
 
-static void test_replica_stops_if_leader_conflicts_with_compacted_entries(void **state)
+TEST(test_replica_stops_if_leader_conflicts_with_compacted_entries)
 {
-    (void)state;
     compact_followers_only();
     contradict(1, libraft_term(a_follower()->group->libraft) + 1, 0);
 }
 
-static void test_replica_stops_if_leader_conflicts_with_entries_in_snapshot(void **state)
+TEST(test_replica_stops_if_leader_conflicts_with_entries_in_snapshot)
 {
-    (void)state;
     compact_followers_only();
     contradict(1, 1, (unsigned)libraft_snapshot_index(a_follower()->group->libraft));
 }
 
-static void test_replica_stops_if_leader_conflicts_with_committed_entries_in_memory(void **state)
+TEST(test_replica_stops_if_leader_conflicts_with_committed_entries_in_memory)
 {
-    (void)state;
     compact_followers_only();
     const struct raft *raft = &a_follower()->group->libraft->raft;
     contradict(raft->commit_index - 2, raft->current_term, 2);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_resend_from_first_entry_is_accepted),
-        TEST(test_resend_from_compacted_entry_is_accepted),
-        TEST(test_resend_in_several_chunks_is_accepted),
-        TEST(test_replica_stops_if_leader_conflicts_with_compacted_entries),
-        TEST(test_replica_stops_if_leader_conflicts_with_entries_in_snapshot),
-        TEST(test_replica_stops_if_leader_conflicts_with_committed_entries_in_memory),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

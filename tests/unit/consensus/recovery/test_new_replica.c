@@ -2,12 +2,9 @@
  * vote. These tests use simulated disks. */
 #include "node/consensus/raft_group_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3 };
 
@@ -22,6 +19,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, simulated_tear_down);
+
 static bool is_open(void *node)
 {
     return node_is_open(node);
@@ -34,9 +33,8 @@ static bool journal_is_durable(void *data)
 }
 
 /* No vote is cast in the bootstrap term, so the journal stores that term lazily. */
-static void test_new_replica_opens_without_journal_sync(void **state)
+TEST(test_new_replica_opens_without_journal_sync)
 {
-    (void)state;
     assert_true(simulated_run_until(&simulated, 500, is_open, first));
     assert_false(journal_is_durable(first));
     assert_true(simulated_run_until(&simulated, 2000, journal_is_durable, first));
@@ -44,9 +42,8 @@ static void test_new_replica_opens_without_journal_sync(void **state)
 
 /* If the power fails before the journal has stored the bootstrap term, the replica restarts without a term
  * and uses the bootstrap term again. */
-static void test_new_replica_survives_power_loss_before_journal_sync(void **state)
+TEST(test_new_replica_survives_power_loss_before_journal_sync)
 {
-    (void)state;
     assert_true(simulated_run_until(&simulated, 500, is_open, first));
     assert_false(journal_is_durable(first));
     simulated_crash(&simulated, 0);
@@ -58,9 +55,8 @@ static void test_new_replica_survives_power_loss_before_journal_sync(void **stat
 
 /* The third voter opens its replica only after the members have changed. It has lost nothing, so it may vote.
  */
-static void test_late_initial_voter_helps_to_elect_a_leader(void **state)
+TEST(test_late_initial_voter_helps_to_elect_a_leader)
 {
-    (void)state;
     simulated.cluster.late_node_id = 3;
     simulated_start(&simulated, 2);
     simulated_settle(&simulated);
@@ -68,11 +64,10 @@ static void test_late_initial_voter_helps_to_elect_a_leader(void **state)
     assert_false(simulated_is_corrupt(&simulated, 2));
 }
 
-static void test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_entry(void **state)
+TEST(test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_entry)
 {
     struct test_node *late = &simulated.cluster.nodes[2];
     struct message heartbeat = {.type = MESSAGE_APPEND_ENTRIES, .peer = 2, .raft_group_id = 1, .term = 2};
-    (void)state;
     simulated.cluster.late_node_id = 3;
     simulated_crash(&simulated, 0);
     simulated_start(&simulated, 2);
@@ -83,10 +78,9 @@ static void test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_ent
     assert_true(simulated_run_until(&simulated, 10000, simulated_has_leader, &simulated));
 }
 
-static void test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change(void **state)
+TEST(test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change)
 {
     struct test_node *late = &simulated.cluster.nodes[2];
-    (void)state;
     simulated.cluster.late_node_id = 3;
     simulated_crash(&simulated, 0);
     simulated_start(&simulated, 2);
@@ -98,22 +92,4 @@ static void test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_cha
     simulated_start(&simulated, 2);
     assert_true(simulated_run_until(&simulated, 500, is_open, late));
     assert_false(raft_group_is_damaged(late->groups[0].group));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_new_replica_opens_without_journal_sync, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_late_initial_voter_helps_to_elect_a_leader, set_up,
-                                        simulated_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change, set_up,
-            simulated_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_late_initial_voter_votes_after_losing_a_leader_that_sent_no_entry, set_up,
-            simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_new_replica_survives_power_loss_before_journal_sync, set_up,
-                                        simulated_tear_down)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,11 +3,9 @@
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery_set_aside.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { GROUP_ID = 1, FILE_BYTES = 2 << 20 };
 
@@ -62,7 +60,9 @@ static void mark_corrupt(unsigned node)
     sim_run_for(simulated.sim, 10ull * MS);
 }
 
-static void test_files_of_a_whole_replica_are_deleted_after_a_start(void **state)
+TEST_FIXTURE(NULL, simulated_tear_down);
+
+TEST(test_files_of_a_whole_replica_are_deleted_after_a_start)
 {
     begin(state, 3);
     plant(0);
@@ -70,7 +70,7 @@ static void test_files_of_a_whole_replica_are_deleted_after_a_start(void **state
     expect_file(0, false);
 }
 
-static void test_files_stay_until_the_replica_is_repaired(void **state)
+TEST(test_files_stay_until_the_replica_is_repaired)
 {
     begin(state, 3);
     plant(0);
@@ -83,7 +83,7 @@ static void test_files_stay_until_the_replica_is_repaired(void **state)
     expect_file(0, false);
 }
 
-static void test_repair_takes_the_space_of_the_files(void **state)
+TEST(test_repair_takes_the_space_of_the_files)
 {
     uint64_t free_bytes;
     begin(state, 3);
@@ -99,7 +99,7 @@ static void test_repair_takes_the_space_of_the_files(void **state)
     expect_file(victim, false);
 }
 
-static void test_files_of_an_only_replica_stay(void **state)
+TEST(test_files_of_an_only_replica_stay)
 {
     begin(state, 1);
     plant(0);
@@ -108,7 +108,7 @@ static void test_files_of_an_only_replica_stay(void **state)
 }
 
 /* The operator forces the recovery on one node. The others learn of it from its request for their votes. */
-static void test_files_of_all_replicas_outlast_a_forced_recovery(void **state)
+TEST(test_files_of_all_replicas_outlast_a_forced_recovery)
 {
     begin(state, 3);
     journal_put_mark(cluster->nodes[0].journal, GROUP_ID, JOURNAL_MARK_RECOVER);
@@ -126,18 +126,4 @@ static void test_files_of_all_replicas_outlast_a_forced_recovery(void **state)
         restart(i);
         expect_file(i, true);
     }
-}
-
-#define TEST(name) cmocka_unit_test_teardown(name, simulated_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_files_of_a_whole_replica_are_deleted_after_a_start),
-        TEST(test_files_stay_until_the_replica_is_repaired),
-        TEST(test_repair_takes_the_space_of_the_files),
-        TEST(test_files_of_an_only_replica_stay),
-        TEST(test_files_of_all_replicas_outlast_a_forced_recovery),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

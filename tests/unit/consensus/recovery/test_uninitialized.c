@@ -3,12 +3,9 @@
  * These tests use simulated disks. */
 #include "proto/error.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1 };
 
@@ -28,6 +25,8 @@ static int set_up(void **state)
     simulated_bring_up(&simulated);
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 static const struct raft_group *group_of(unsigned node)
 {
@@ -107,9 +106,8 @@ static void assert_joins_after_applying(unsigned node, uint64_t committed)
 
 /* A new leader does not yet know which entries its predecessor committed. A wiped node that trusted its
  * commit index would join too early, and would mistake old partitions for new ones. */
-static void test_wiped_replica_trusts_only_ready_leader(void **state)
+TEST(test_wiped_replica_trusts_only_ready_leader)
 {
-    (void)state;
     unsigned wiped = lose_a_disk();
     uint64_t committed = cluster->committed;
     simulated_start_all(&simulated);
@@ -136,15 +134,13 @@ static void starts_again_before_any_leader(bool is_corrupt)
     assert_joins_after_applying(wiped, committed);
 }
 
-static void test_wiped_replica_stays_uninitialized_if_restarted_before_election(void **state)
+TEST(test_wiped_replica_stays_uninitialized_if_restarted_before_election)
 {
-    (void)state;
     starts_again_before_any_leader(false);
 }
 
-static void test_wiped_corrupt_replica_does_not_join_if_restarted_before_election(void **state)
+TEST(test_wiped_corrupt_replica_does_not_join_if_restarted_before_election)
 {
-    (void)state;
     starts_again_before_any_leader(true);
 }
 
@@ -184,22 +180,19 @@ static void dies_while_it_joins(bool after_a_restart)
     assert_false(is_wiped(wiped));
 }
 
-static void test_wiped_replica_does_not_vote_after_being_killed_during_repair(void **state)
+TEST(test_wiped_replica_does_not_vote_after_being_killed_during_repair)
 {
-    (void)state;
     dies_while_it_joins(true);
 }
 
 /* The bootstrap leader still leads, and remembers that this follower had acknowledged entries before. */
-static void test_wiped_replica_does_not_vote_after_kill_during_repair_by_first_leader(void **state)
+TEST(test_wiped_replica_does_not_vote_after_kill_during_repair_by_first_leader)
 {
-    (void)state;
     dies_while_it_joins(false);
 }
 
-static void test_wiped_replica_votes_after_joining(void **state)
+TEST(test_wiped_replica_votes_after_joining)
 {
-    (void)state;
     unsigned leader = simulated_leader(&simulated), wiped = simulated_follower(&simulated);
     simulated_propose(&simulated, 50, 100);
     replace_disk(wiped);
@@ -240,11 +233,10 @@ static unsigned depose(unsigned *wiped)
     return old;
 }
 
-static void test_wiped_replica_does_not_help_deposed_leader_commit(void **state)
+TEST(test_wiped_replica_does_not_help_deposed_leader_commit)
 {
     unsigned wiped, old = depose(&wiped);
     uint64_t acked = cluster->acked, committed = cluster->committed;
-    (void)state;
     assert_true(propose_all(&cluster->nodes[old]));
     assert_true(simulated_run_until(&simulated, 1000, has_stored_entries, &wiped));
     sim_run_for(simulated.sim, 2000ull * MS);
@@ -260,12 +252,11 @@ static void on_read(struct read_index_req *req, int status)
 }
 
 /* A wiped replica must not confirm the old leader's ReadIndex round either. */
-static void test_wiped_replica_does_not_confirm_reads_of_deposed_leader(void **state)
+TEST(test_wiped_replica_does_not_confirm_reads_of_deposed_leader)
 {
     unsigned wiped, old = depose(&wiped);
     int status = 1;
     struct read_index_req req = {.data = &status};
-    (void)state;
     assert_true(propose_all(&cluster->nodes[old]));
     assert_true(simulated_run_until(&simulated, 1000, has_stored_entries, &wiped));
     assert_int_equal(raft_group_read_index((struct raft_group *)group_of(old), &req, on_read), 0);
@@ -274,10 +265,9 @@ static void test_wiped_replica_does_not_confirm_reads_of_deposed_leader(void **s
 }
 
 /* No client writes, so the leader must append its own entry to prove that it still leads. */
-static void test_wiped_replica_joins_idle_group(void **state)
+TEST(test_wiped_replica_joins_idle_group)
 {
     unsigned wiped = simulated_follower(&simulated);
-    (void)state;
     simulated_propose(&simulated, 50, 100);
     simulated_settle(&simulated);
     uint64_t committed = cluster->committed;
@@ -287,11 +277,10 @@ static void test_wiped_replica_joins_idle_group(void **state)
 
 /* A wiped replica joins only after the leader has committed a new entry, which proves that it still leads.
  * That commit needs the other follower. */
-static void test_wiped_replica_does_not_join_without_majority(void **state)
+TEST(test_wiped_replica_does_not_join_without_majority)
 {
     unsigned leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
              wiped = NODES - leader - laggard;
-    (void)state;
     simulated_propose(&simulated, 50, 100);
     simulated_settle(&simulated);
     cut_off(laggard);
@@ -306,7 +295,7 @@ static void test_wiped_replica_does_not_join_without_majority(void **state)
 /* ---- bootstrap ---- */
 
 /* The late node was never a member before, so it cannot have lost anything. */
-static void test_late_bootstrap_member_is_not_marked_wiped(void **state)
+TEST_WITH(test_late_bootstrap_member_is_not_marked_wiped, NULL, simulated_tear_down)
 {
     enum { LATE = 2 };
     init(state);
@@ -324,7 +313,7 @@ static void test_late_bootstrap_member_is_not_marked_wiped(void **state)
 
 /* All nodes lose power during the first half second, at a different time in each round. One node loses power
  * before the others. */
-static void test_power_loss_during_bootstrap_does_not_deadlock(void **state)
+TEST_WITH(test_power_loss_during_bootstrap_does_not_deadlock, NULL, NULL)
 {
     enum { ROUNDS = 60 };
     for (uint64_t round = 0; round < ROUNDS; round++) {
@@ -343,24 +332,4 @@ static void test_power_loss_during_bootstrap_does_not_deadlock(void **state)
         simulated_propose(&simulated, 1, 100);
         simulated_close(&simulated);
     }
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_wiped_replica_trusts_only_ready_leader),
-        TEST(test_wiped_replica_stays_uninitialized_if_restarted_before_election),
-        TEST(test_wiped_corrupt_replica_does_not_join_if_restarted_before_election),
-        TEST(test_wiped_replica_does_not_vote_after_being_killed_during_repair),
-        TEST(test_wiped_replica_does_not_vote_after_kill_during_repair_by_first_leader),
-        TEST(test_wiped_replica_votes_after_joining),
-        TEST(test_wiped_replica_does_not_help_deposed_leader_commit),
-        TEST(test_wiped_replica_does_not_confirm_reads_of_deposed_leader),
-        TEST(test_wiped_replica_joins_idle_group),
-        TEST(test_wiped_replica_does_not_join_without_majority),
-        cmocka_unit_test_teardown(test_late_bootstrap_member_is_not_marked_wiped, simulated_tear_down),
-        cmocka_unit_test(test_power_loss_during_bootstrap_does_not_deadlock),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

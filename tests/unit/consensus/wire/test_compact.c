@@ -1,12 +1,10 @@
 /* Tests of the compact encoding of heartbeats, small appends and their responses. */
 #include "node/consensus/wire/compact.h"
 #include "tests/unit/consensus/helper_message.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MAX_BATCH_BYTES = 1 << 20 };
 
@@ -43,9 +41,8 @@ static bool can_encode_and_clear(struct message message)
     return can_encode;
 }
 
-static void test_only_small_appends_and_results_are_compact(void **state)
+TEST(test_only_small_appends_and_results_are_compact)
 {
-    (void)state;
     struct message message = append_of(1, 1);
     assert_true(message_compact_can_encode(&message));
     assert_true(can_encode_and_clear(append_with(COMPACT_MAX_ENTRIES, 10)));
@@ -66,9 +63,8 @@ static void test_only_small_appends_and_results_are_compact(void **state)
     assert_false(message_compact_can_encode(&message));
 }
 
-static void test_consecutive_heartbeats_round_trip(void **state)
+TEST(test_consecutive_heartbeats_round_trip)
 {
-    (void)state;
     const struct message messages[] = {append_of(1000, 2), result_of(0, UINT64_MAX), append_of(0, 0),
                                        result_of(7, 5)};
     enum { N = sizeof messages / sizeof messages[0] };
@@ -109,9 +105,8 @@ static int decode(const unsigned char *bytes, size_t size)
     return rv;
 }
 
-static void test_append_after_a_corrupt_one_round_trips(void **state)
+TEST(test_append_after_a_corrupt_one_round_trips)
 {
-    (void)state;
     struct message sent = append_with(3, 100), decoded;
     unsigned char bytes[2 * COMPACT_MAX_SIZE];
     const char *reason;
@@ -138,9 +133,8 @@ static void test_append_after_a_corrupt_one_round_trips(void **state)
     message_clear(&decoded);
 }
 
-static void test_malformed_append_is_rejected_without_a_leak(void **state)
+TEST(test_malformed_append_is_rejected_without_a_leak)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     struct message good = append_with(2, 20);
     unsigned char bytes[COMPACT_MAX_SIZE];
@@ -157,9 +151,8 @@ static void test_malformed_append_is_rejected_without_a_leak(void **state)
     assert_int_equal(heap_live_blocks(), live);
 }
 
-static void test_malformed_heartbeat_is_rejected(void **state)
+TEST(test_malformed_heartbeat_is_rejected)
 {
-    (void)state;
     unsigned char bytes[COMPACT_MAX_SIZE];
     const struct message good = append_of(1000, 2), no_previous_term = append_of(1000, 0);
     struct message no_term = result_of(0, 1);
@@ -175,15 +168,8 @@ static void test_malformed_heartbeat_is_rejected(void **state)
     assert_int_equal(decode(bytes, sizeof bytes), ERR_PROTOCOL);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_small_appends_and_results_are_compact),
-        cmocka_unit_test(test_consecutive_heartbeats_round_trip),
-        cmocka_unit_test(test_malformed_heartbeat_is_rejected),
-        cmocka_unit_test(test_append_after_a_corrupt_one_round_trips),
-        cmocka_unit_test(test_malformed_append_is_rejected_without_a_leak),
-    };
     heap_install();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -6,12 +6,9 @@
 #include "node/rpc/internal.h"
 #include "tests/unit/consensus/helper_message.h"
 #include "tests/unit/consensus/helper_simulated.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, GROUP_ID = 1, REMOTE_GROUP_ID = 777 };
 
@@ -38,6 +35,8 @@ static int set_up(void **state)
     term = raft_group_term(group_of(leader));
     return 0;
 }
+
+TEST_FIXTURE(set_up, simulated_tear_down);
 
 /* Delivers a frame to the node as if a peer had sent it. Returns true if the node rejected it. */
 static bool deliver(unsigned to, struct frame frame, const struct bytes *header)
@@ -83,11 +82,10 @@ static void assert_elects_and_commits(void)
 
 /* ---- terms ---- */
 
-static void test_any_message_with_excessive_term_is_rejected(void **state)
+TEST(test_any_message_with_excessive_term_is_rejected)
 {
     const uint64_t terms[] = {UINT64_MAX,    UINT64_C(1) << 32,        INT32_MAX,
                               INT32_MAX - 1, MESSAGE_TERM_MAX / 2 + 1, term + MESSAGE_TERM_JUMP_MAX + 1};
-    (void)state;
     for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++)
         for (unsigned to = 0; to < NODES; to++) {
             uint32_t sender = (to == leader ? follower : leader) + 1;
@@ -103,20 +101,18 @@ static void test_any_message_with_excessive_term_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_heartbeat_with_excessive_term_is_rejected(void **state)
+TEST(test_heartbeat_with_excessive_term_is_rejected)
 {
     struct message heartbeat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
     unsigned char encoded[COMPACT_MAX_SIZE];
-    (void)state;
     heartbeat.term = UINT64_MAX;
     const struct bytes header = {.data = encoded, .size = message_compact_encode(&heartbeat, encoded)};
     assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_HEARTBEATS}, &header));
     assert_int_equal(raft_group_term(group_of(follower)), term);
 }
 
-static void test_largest_allowed_term_increase_causes_only_one_election(void **state)
+TEST(test_largest_allowed_term_increase_causes_only_one_election)
 {
-    (void)state;
     const uint64_t terms[] = {term + MESSAGE_TERM_JUMP_MAX, MESSAGE_TERM_MAX / 2};
     for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++) {
         assert_false(REJECTS(follower, .type = MESSAGE_APPEND_ENTRIES, .term = terms[i]));
@@ -139,9 +135,8 @@ static bool terms_agree(void *data)
            raft_group_term(group_of(1)) == raft_group_term(group_of(2));
 }
 
-static void test_replica_many_terms_behind_catches_up(void **state)
+TEST(test_replica_many_terms_behind_catches_up)
 {
-    (void)state;
     simulated_kill(&simulated, follower);
     for (unsigned i = 0; i < NODES; i++)
         if (i != follower)
@@ -153,9 +148,8 @@ static void test_replica_many_terms_behind_catches_up(void **state)
 }
 
 /* The elections leave the exempt range while one replica is still far below it. */
-static void test_replica_that_missed_the_highest_exempt_term_catches_up(void **state)
+TEST(test_replica_that_missed_the_highest_exempt_term_catches_up)
 {
-    (void)state;
     simulated_kill(&simulated, follower);
     for (unsigned i = 0; i < NODES; i++)
         if (i != follower)
@@ -166,9 +160,8 @@ static void test_replica_that_missed_the_highest_exempt_term_catches_up(void **s
 }
 
 /* An isolated candidate raises its term with every timeout. */
-static void test_replica_many_terms_ahead_rejoins(void **state)
+TEST(test_replica_many_terms_ahead_rejoins)
 {
-    (void)state;
     restart_in_term(follower, 3 * MESSAGE_TERM_JUMP_MAX);
     assert_true(simulated_run_until(&simulated, 20000, terms_agree, &simulated));
     assert_elects_and_commits();
@@ -176,9 +169,8 @@ static void test_replica_many_terms_ahead_rejoins(void **state)
 
 /* ---- AppendEntries ---- */
 
-static void test_append_with_out_of_range_field_is_rejected(void **state)
+TEST(test_append_with_out_of_range_field_is_rejected)
 {
-    (void)state;
 #define APPEND .type = MESSAGE_APPEND_ENTRIES, .term = term
     assert_false(REJECTS(follower, APPEND, .prev_log_index = 1, .prev_log_term = 1));
     assert_true(REJECTS(follower, APPEND, .prev_log_index = UINT64_MAX, .prev_log_term = 1));
@@ -218,9 +210,8 @@ static struct slice encoded_voters(uint32_t third)
     return encoded;
 }
 
-static void test_entry_with_out_of_range_field_is_rejected(void **state)
+TEST(test_entry_with_out_of_range_field_is_rejected)
 {
-    (void)state;
     assert_true(rejects_entry(UINT64_MAX, LOG_BARRIER, slice_copy("barrier!", 8)));
     assert_true(rejects_entry(term + 1, LOG_BARRIER, slice_copy("barrier!", 8)));
     assert_true(rejects_entry(term - 1, LOG_BARRIER, slice_copy("barrier!", 8)));
@@ -231,9 +222,8 @@ static void test_entry_with_out_of_range_field_is_rejected(void **state)
 }
 
 /* Nodes that were rolled back can elect such a leader, so its messages do not count as corrupt. */
-static void test_leader_drops_append_entries_from_its_own_term(void **state)
+TEST(test_leader_drops_append_entries_from_its_own_term)
 {
-    (void)state;
     assert_false(REJECTS(leader, APPEND));
     assert_true(raft_group_is_ready_leader(group_of(leader)));
     assert_elects_and_commits();
@@ -245,19 +235,17 @@ static bool follower_is_caught_up(void *data)
     return raft_group_caught_up(group_of(follower));
 }
 
-static void test_false_commit_index_is_replaced_by_next_heartbeat(void **state)
+TEST(test_false_commit_index_is_replaced_by_next_heartbeat)
 {
-    (void)state;
     assert_false(REJECTS(follower, APPEND, .commit_index = MESSAGE_INDEX_MAX));
     assert_true(simulated_run_until(&simulated, 1000, follower_is_caught_up, NULL));
 }
 
 /* ---- the other Raft messages ---- */
 
-static void test_append_result_with_out_of_range_field_is_rejected(void **state)
+TEST(test_append_result_with_out_of_range_field_is_rejected)
 {
     uint64_t last = libraft_last_index(group_of(leader)->libraft);
-    (void)state;
 #define RESULT .type = MESSAGE_APPEND_ENTRIES_RESULT, .term = term
     assert_false(REJECTS(leader, RESULT, .last_log_index = last));
     assert_true(REJECTS(leader, RESULT, .last_log_index = last + 1));
@@ -266,9 +254,8 @@ static void test_append_result_with_out_of_range_field_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_election_message_with_out_of_range_field_is_rejected(void **state)
+TEST(test_election_message_with_out_of_range_field_is_rejected)
 {
-    (void)state;
 #define VOTE        .type = MESSAGE_REQUEST_VOTE, .term = term, .candidate_id = leader + 1
 #define TIMEOUT_NOW .type = MESSAGE_TIMEOUT_NOW, .term = term
     assert_false(REJECTS(follower, VOTE, .last_log_index = 1, .last_log_term = 1));
@@ -303,9 +290,8 @@ static bool rejects_install(unsigned to, struct install i)
     return rejected;
 }
 
-static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
+TEST(test_snapshot_with_out_of_range_field_is_rejected)
 {
-    (void)state;
     assert_true(rejects_install(follower, (struct install){UINT64_MAX, term, 1, 3, 50}));
     assert_true(rejects_install(follower, (struct install){100, term + 1, 1, 3, 50}));
     assert_true(rejects_install(follower, (struct install){100, term, 101, 3, 50}));
@@ -346,9 +332,8 @@ static bool rejects_range(int error, uint64_t index, uint64_t previous_term, int
     return rejected;
 }
 
-static void test_catchup_response_with_out_of_range_field_is_rejected(void **state)
+TEST(test_catchup_response_with_out_of_range_field_is_rejected)
 {
-    (void)state;
     simulated_kill(&simulated, follower);
     simulated_propose(&simulated, 300, 1000);
     simulated_start(&simulated, follower);
@@ -380,9 +365,8 @@ static bool follower_knows_leader(void *data)
     return consensus_leader_of(cluster->nodes[follower].consensus, GROUP_ID, NULL) == leader + 1;
 }
 
-static void test_leader_announcement_with_out_of_range_field_is_rejected(void **state)
+TEST(test_leader_announcement_with_out_of_range_field_is_rejected)
 {
-    (void)state;
     assert_true(rejects_announcement(REMOTE_GROUP_ID, 0, UINT64_MAX));
     assert_true(rejects_announcement(REMOTE_GROUP_ID, 0, 0));
     assert_true(rejects_announcement(GROUP_ID, 0, INT32_MAX));
@@ -390,34 +374,9 @@ static void test_leader_announcement_with_out_of_range_field_is_rejected(void **
     assert_true(follower_knows_leader(NULL));
 }
 
-static void test_false_but_well_formed_leader_announcement_expires(void **state)
+TEST(test_false_but_well_formed_leader_announcement_expires)
 {
-    (void)state;
     assert_false(rejects_announcement(GROUP_ID, 0, term + 1000));
     assert_false(follower_knows_leader(NULL));
     assert_true(simulated_run_until(&simulated, 16000, follower_knows_leader, NULL));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_any_message_with_excessive_term_is_rejected),
-        TEST(test_heartbeat_with_excessive_term_is_rejected),
-        TEST(test_largest_allowed_term_increase_causes_only_one_election),
-        TEST(test_replica_many_terms_behind_catches_up),
-        TEST(test_replica_that_missed_the_highest_exempt_term_catches_up),
-        TEST(test_replica_many_terms_ahead_rejoins),
-        TEST(test_append_with_out_of_range_field_is_rejected),
-        TEST(test_entry_with_out_of_range_field_is_rejected),
-        TEST(test_leader_drops_append_entries_from_its_own_term),
-        TEST(test_false_commit_index_is_replaced_by_next_heartbeat),
-        TEST(test_append_result_with_out_of_range_field_is_rejected),
-        TEST(test_election_message_with_out_of_range_field_is_rejected),
-        TEST(test_snapshot_with_out_of_range_field_is_rejected),
-        TEST(test_catchup_response_with_out_of_range_field_is_rejected),
-        TEST(test_leader_announcement_with_out_of_range_field_is_rejected),
-        TEST(test_false_but_well_formed_leader_announcement_expires),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,19 +2,18 @@
 #include "node/base/prng.h"
 #include "node/consensus/libraft/configuration.h"
 #include "tests/unit/consensus/helper_message.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     heap_install();
     return 0;
 }
+
+GROUP_FIXTURE(set_up, NULL);
 
 static struct message append_message(struct log_entry *entries, unsigned n)
 {
@@ -40,9 +39,8 @@ static void round_trip(const struct message *message, struct message *decoded)
     bytes_close(&header);
 }
 
-static void test_append_entries_survives_round_trip(void **state)
+TEST(test_append_entries_survives_round_trip)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     struct log_entry *entries = helper_entries(3, 5, 100, 5000);
     /* The middle entry is a barrier, which consumes no offset. */
@@ -69,9 +67,8 @@ static void test_append_entries_survives_round_trip(void **state)
     assert_int_equal(heap_live_blocks(), live);
 }
 
-static void test_small_messages_survive_round_trip(void **state)
+TEST(test_small_messages_survive_round_trip)
 {
-    (void)state;
     struct message message = {.raft_group_id = 1, .term = 6}, decoded;
     message.type = MESSAGE_REQUEST_VOTE;
     message.request_vote = (struct request_vote){.candidate_id = 2,
@@ -112,9 +109,8 @@ static void test_small_messages_survive_round_trip(void **state)
     assert_int_equal(decoded.read_round, 4);
 }
 
-static void test_install_snapshot_survives_round_trip(void **state)
+TEST(test_install_snapshot_survives_round_trip)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     const uint32_t ids[] = {1, 2, 3};
     struct message message = {.raft_group_id = 1, .term = 6}, decoded;
@@ -191,9 +187,8 @@ static void corrupt_payload_size(struct slice *payload, size_t first)
     payload->size--;
 }
 
-static void test_corrupt_batch_is_rejected(void **state)
+TEST(test_corrupt_batch_is_rejected)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     assert_int_equal(decode_corrupted(corrupt_nothing), 0);
     assert_int_equal(decode_corrupted(corrupt_record), ERR_CORRUPT);
@@ -239,9 +234,8 @@ static int decode_start(struct batch_control control)
     return rv;
 }
 
-static void test_inconsistent_log_start_command_is_rejected(void **state)
+TEST(test_inconsistent_log_start_command_is_rejected)
 {
-    (void)state;
     size_t live = heap_live_blocks();
     const struct batch_control good = {
         .type = BATCH_CONTROL_START, .index = 11, .term = 5, .next_offset = 101};
@@ -262,9 +256,8 @@ static void test_inconsistent_log_start_command_is_rejected(void **state)
 }
 
 /* With random bytes in the header and payload, the decoder must neither crash nor leak. */
-static void test_decoding_random_bytes_does_not_leak(void **state)
+TEST(test_decoding_random_bytes_does_not_leak)
 {
-    (void)state;
     uint64_t seed = 20240601;
     struct prng random;
     prng_init(&random, seed);
@@ -290,9 +283,8 @@ static void test_decoding_random_bytes_does_not_leak(void **state)
         fail_msg("leak with seed %llu", (unsigned long long)seed);
 }
 
-static void test_dropping_entries_keeps_the_rest_and_releases_each_slice_once(void **state)
+TEST(test_dropping_entries_keeps_the_rest_and_releases_each_slice_once)
 {
-    (void)state;
     struct message message = append_message(helper_entries(3, 5, 100, 20), 3);
     struct slice first = slice_ref(message.append_entries.entries[0].bytes);
     struct slice last = slice_ref(message.append_entries.entries[2].bytes);
@@ -307,18 +299,4 @@ static void test_dropping_entries_keeps_the_rest_and_releases_each_slice_once(vo
     assert_int_equal(last.owner->references, 1);
     slice_unref(&first);
     slice_unref(&last);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_append_entries_survives_round_trip),
-        cmocka_unit_test(test_small_messages_survive_round_trip),
-        cmocka_unit_test(test_install_snapshot_survives_round_trip),
-        cmocka_unit_test(test_corrupt_batch_is_rejected),
-        cmocka_unit_test(test_inconsistent_log_start_command_is_rejected),
-        cmocka_unit_test(test_decoding_random_bytes_does_not_leak),
-        cmocka_unit_test(test_dropping_entries_keeps_the_rest_and_releases_each_slice_once),
-    };
-    return cmocka_run_group_tests(tests, set_up, NULL);
 }

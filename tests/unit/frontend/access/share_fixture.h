@@ -11,13 +11,11 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MIB = 1 << 20, CLIENTS_BYTES = 4 * MIB, SOON_MS = 1000, ENTRIES_MAX = 16, REPLICAS_MAX = 64 };
 

@@ -9,10 +9,8 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SECRET "topsecret"
 
@@ -185,9 +183,8 @@ static unsigned catch_up(void)
     return paths;
 }
 
-static void test_lagging_node_delivers_only_under_the_new_rules(void **state)
+TEST(test_lagging_node_delivers_only_under_the_new_rules)
 {
-    (void)state;
     revoke_and_publish();
     assert_int_equal(catch_up(), 0);
 }
@@ -233,10 +230,9 @@ static void expect_deliveries(void)
     access_node_close(&node);
 }
 
-static void test_deliveries_resume_when_the_majority_returns(void **state)
+TEST(test_deliveries_resume_when_the_majority_returns)
 {
     uint32_t lost[2];
-    (void)state;
     lose_majority(lost);
     for (int i = 0; i < 2; i++)
         local_nodes_start_node(&node.cluster, lost[i] - 1);
@@ -249,32 +245,19 @@ static void on_recovered(struct cluster_op *op)
     recovery_report_clear(op->data);
 }
 
-static void test_deliveries_resume_after_a_takeover_with_older_metadata(void **state)
+TEST(test_deliveries_resume_after_a_takeover_with_older_metadata)
 {
     uint32_t lost[2];
     struct recovery_report report = {0};
     struct cluster_op op = {.data = &report};
-    (void)state;
     lose_majority(lost);
     cluster_recover(node.cluster.nodes[lagging]->cluster, &op, lost, 2, &report, on_recovered);
     expect_deliveries();
 }
 
-static void test_every_path_leaks_if_the_node_ignores_the_version(void **state)
+TEST(test_every_path_leaks_if_the_node_ignores_the_version)
 {
-    (void)state;
     is_sabotaged = true;
     revoke_and_publish();
     assert_int_equal(catch_up(), ALL_PATHS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lagging_node_delivers_only_under_the_new_rules),
-        cmocka_unit_test(test_deliveries_resume_when_the_majority_returns),
-        cmocka_unit_test(test_deliveries_resume_after_a_takeover_with_older_metadata),
-        cmocka_unit_test(test_every_path_leaks_if_the_node_ignores_the_version),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

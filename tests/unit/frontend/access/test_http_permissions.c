@@ -3,12 +3,10 @@
 #include "node/frontend/http/endpoints.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/permissions/rights.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -58,7 +56,7 @@ static unsigned http_status(struct access_node *node, const char *path, const ch
     return response.status;
 }
 
-static void test_http_path_needs_exactly_its_right(void **state)
+TEST_WITH(test_http_path_needs_exactly_its_right, rights_set_up, rights_tear_down)
 {
     struct access_node *node = *state;
     const struct resource_names names = {.topic = "t", .group = "g"};
@@ -90,18 +88,8 @@ static void check_path_has_rule(const char *path)
     check_is_documented(path);
 }
 
-static void test_every_request_type_has_a_documented_rule(void **state)
+TEST(test_every_request_type_has_a_documented_rule)
 {
-    (void)state;
     for (size_t i = 0; endpoints_path(i) != NULL; i++)
         check_path_has_rule(endpoints_path(i));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        RIGHTS_TEST(test_http_path_needs_exactly_its_right),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,12 +7,10 @@
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/permissions/rule_rows.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -158,7 +156,7 @@ static const struct rule_row kafka_rows[] = {
 };
 /* clang-format on */
 
-static void test_kafka_request_needs_exactly_its_rights_at_every_version(void **state)
+TEST_WITH(test_kafka_request_needs_exactly_its_rights_at_every_version, rights_set_up, rights_tear_down)
 {
     struct access_node *node = *state;
     for (size_t i = 0; i < COUNT(kafka_rows); i++) {
@@ -169,9 +167,8 @@ static void test_kafka_request_needs_exactly_its_rights_at_every_version(void **
     }
 }
 
-static void test_every_request_type_has_a_documented_rule(void **state)
+TEST(test_every_request_type_has_a_documented_rule)
 {
-    (void)state;
     for (int16_t key = 0; key < INT16_MAX; key++) {
         const struct kafka_api *api = kafka_is_supported(key) ? kafka_api_find(key) : NULL;
         for (int16_t version = 0; api != NULL && version <= api->newest_version; version++)
@@ -268,11 +265,10 @@ static bool is_unrelated_to_role(const struct rule_row *row, int16_t error)
            error == KAFKA_ERR_INVALID_PARTITIONS || error == KAFKA_ERR_RESOURCE_NOT_FOUND;
 }
 
-static void test_only_a_role_that_never_ends_causes_a_fatal_error(void **state)
+TEST(test_only_a_role_that_never_ends_causes_a_fatal_error)
 {
     static struct local_nodes nodes;
     unsigned fatal = 0, final = 0;
-    (void)state;
     for (enum cluster_role role = 0; role < CLUSTER_ROLES; role++) {
         if (role == ROLE_PRIMARY || role == ROLE_WAITING || role == ROLE_UNASSIGNED ||
             role == ROLE_OUTDATED) /* No node stores the last three. */
@@ -302,14 +298,4 @@ static void test_only_a_role_that_never_ends_causes_a_fatal_error(void **state)
     }
     assert_int_equal(fatal, 0);
     assert_true(final > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        cmocka_unit_test(test_only_a_role_that_never_ends_causes_a_fatal_error),
-        RIGHTS_TEST(test_kafka_request_needs_exactly_its_rights_at_every_version),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,10 @@
 #include "node/frontend/nats/operation.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -45,7 +43,9 @@ static void check_nats_response(struct access_node *node, const struct nats_row 
     nats_client_close(&c);
 }
 
-static void test_nats_operation_needs_exactly_its_right(void **state)
+TEST_FIXTURE(rights_set_up, rights_tear_down);
+
+TEST(test_nats_operation_needs_exactly_its_right)
 {
     struct access_node *node = *state;
     const struct resource_names names = {.topic = "t", .group = "g"};
@@ -118,7 +118,7 @@ static void check_jetstream_response(struct access_node *node, struct nats_clien
     access_node_delete_rules(node, NULL);
 }
 
-static void test_jetstream_request_needs_exactly_its_rights(void **state)
+TEST(test_jetstream_request_needs_exactly_its_rights)
 {
     struct access_node *node = *state;
     const struct resource_names names = {.topic = "t", .group = "g", .share_queue = "t:c"};
@@ -141,7 +141,7 @@ static void test_jetstream_request_needs_exactly_its_rights(void **state)
     nats_client_close(&c);
 }
 
-static void test_published_wildcard_needs_its_own_right(void **state)
+TEST(test_published_wildcard_needs_its_own_right)
 {
     struct access_node *node = *state;
     struct acl rules[] = {alice_may(ACL_WRITE, ACL_SUBJECT, "a.b"), alice_may(ACL_WRITE, ACL_SUBJECT, "c.")};
@@ -157,7 +157,7 @@ static void test_published_wildcard_needs_its_own_right(void **state)
     }
 }
 
-static void test_deliver_subject_gives_no_right(void **state)
+TEST(test_deliver_subject_gives_no_right)
 {
     struct access_node *node = *state;
     const char *config =
@@ -201,7 +201,7 @@ static void check_jetstream_has_row(const char *name)
     fail_msg("%s has no row in this test", prefix);
 }
 
-static void test_subscriber_gets_no_forged_identity(void **state)
+TEST(test_subscriber_gets_no_forged_identity)
 {
     struct access_node *node = *state;
     struct nats_client c;
@@ -217,26 +217,12 @@ static void test_subscriber_gets_no_forged_identity(void **state)
     nats_client_close(&c);
 }
 
-static void test_every_request_type_has_a_documented_rule(void **state)
+TEST_WITH(test_every_request_type_has_a_documented_rule, NULL, NULL)
 {
-    (void)state;
     for (enum nats_verb verb = 0; verb < NATS_VERBS; verb++)
         check_is_documented(nats_verb_name(verb));
     for (size_t i = 0; jetstream_operation_name(i) != NULL; i++) {
         check_jetstream_has_row(jetstream_operation_name(i));
         check_is_documented(jetstream_operation_name(i));
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        RIGHTS_TEST(test_nats_operation_needs_exactly_its_right),
-        RIGHTS_TEST(test_jetstream_request_needs_exactly_its_rights),
-        RIGHTS_TEST(test_published_wildcard_needs_its_own_right),
-        RIGHTS_TEST(test_deliver_subject_gives_no_right),
-        RIGHTS_TEST(test_subscriber_gets_no_forged_identity),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 #include "node/frontend/native/dispatch.h"
 #include "proto/error.h"
 #include "tests/unit/support/permissions/rule_rows.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -239,26 +237,16 @@ static const struct rule_row native_rows[] = {
 };
 /* clang-format on */
 
-static void test_native_request_needs_exactly_its_rights(void **state)
+TEST_WITH(test_native_request_needs_exactly_its_rights, rights_set_up, rights_tear_down)
 {
     struct access_node *node = *state;
     for (size_t i = 0; i < COUNT(native_rows); i++)
         rule_row_check(node, &native_rows[i], false, 0);
 }
 
-static void test_every_request_type_has_a_documented_rule(void **state)
+TEST(test_every_request_type_has_a_documented_rule)
 {
-    (void)state;
     for (int type = 0; type <= UINT16_MAX; type++)
         if (dispatch_request_descriptor((uint16_t)type) != NULL)
             rule_rows_check_cover(native_rows, COUNT(native_rows), false, type, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        RIGHTS_TEST(test_native_request_needs_exactly_its_rights),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,12 +4,10 @@
 #include "node/frontend/http/registry/confluent.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/registry_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -98,9 +96,8 @@ static void check_right(const struct row *row)
     access_node_delete_rules(&node, NULL);
 }
 
-static void test_route_needs_exactly_its_right(void **state)
+TEST(test_route_needs_exactly_its_right)
 {
-    (void)state;
     access_node_open(&node, 1, NULL);
     expect(&(struct row){"POST /subjects/" NAME "/versions", .body = INT}, LOCAL_NODES_ADMIN, 200);
     for (size_t i = 0; i < COUNT(rows); i++) {
@@ -113,9 +110,8 @@ static void test_route_needs_exactly_its_right(void **state)
     access_node_close(&node);
 }
 
-static void test_every_route_has_a_row(void **state)
+TEST(test_every_route_has_a_row)
 {
-    (void)state;
     for (const struct api_operation *o = confluent_operations; o->id != NULL; o++) {
         size_t i = 0;
         while (i < COUNT(rows) && strcmp(rows[i].route, o->id) != 0)
@@ -123,13 +119,4 @@ static void test_every_route_has_a_row(void **state)
         if (i == COUNT(rows))
             fail_msg("%s has no row", o->id);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_route_has_a_row),
-        cmocka_unit_test(test_route_needs_exactly_its_right),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,12 +9,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/message_text.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SETTLE_MS = 500, SOON_MS = 1000, ARENA_BYTES = 1 << 20 };
 
@@ -114,18 +112,16 @@ static void expect_no_further_push(void)
     assert_true(list_empty(&alice.received));
 }
 
-static void test_idle_subscription_ends_when_its_rule_is_deleted(void **state)
+TEST(test_idle_subscription_ends_when_its_rule_is_deleted)
 {
-    (void)state;
     subscribe();
     revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
     expect_push(ERR_TOPIC_DENIED);
     expect_no_further_push();
 }
 
-static void test_subscription_ends_when_a_deny_rule_is_added(void **state)
+TEST(test_subscription_ends_when_a_deny_rule_is_added)
 {
-    (void)state;
     subscribe();
     access_node_add_rule(&node,
                          (struct acl){ACL_TOPIC, ACL_PREFIXED, "ord", "User:*", "*", ACL_ALL, ACL_DENY});
@@ -133,9 +129,8 @@ static void test_subscription_ends_when_a_deny_rule_is_added(void **state)
     expect_no_further_push();
 }
 
-static void test_subscription_continues_after_an_unrelated_change(void **state)
+TEST(test_subscription_continues_after_an_unrelated_change)
 {
-    (void)state;
     subscribe();
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "secret"));
     revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "secret"));
@@ -144,11 +139,10 @@ static void test_subscription_continues_after_an_unrelated_change(void **state)
 }
 
 /* The observers are notified after the change is applied, and a record may be appended in between. */
-static void test_streams_deliver_no_record_before_they_are_notified(void **state)
+TEST(test_streams_deliver_no_record_before_they_are_notified)
 {
     struct list *observers = &node.cluster.nodes[0]->service.sessions.access_observers, held;
     size_t size;
-    (void)state;
     subscribe();
     uint64_t fetch = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
                                  "topic_id=$ORDERS max_bytes=1000 min_bytes=1 max_wait_ms=15000");
@@ -172,10 +166,9 @@ static void test_streams_deliver_no_record_before_they_are_notified(void **state
 
 /* ---- long polling ---- */
 
-static void test_waiting_fetches_end_when_the_right_is_revoked(void **state)
+TEST(test_waiting_fetches_end_when_the_right_is_revoked)
 {
     struct kafka_fetch_response response;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     uint64_t native = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
                                   "topic_id=$ORDERS max_bytes=1000 min_bytes=1 max_wait_ms=15000");
@@ -194,10 +187,9 @@ static void test_waiting_fetches_end_when_the_right_is_revoked(void **state)
     assert_int_equal(p->high_watermark, -1);
 }
 
-static void test_fetch_drops_a_read_that_completes_after_the_revocation(void **state)
+TEST(test_fetch_drops_a_read_that_completes_after_the_revocation)
 {
     size_t size;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     append_record();
     /* This evicts the first record from the tail cache. */
@@ -228,12 +220,11 @@ static void keep_waiting(struct waiter *blocker)
     wait_queue_add(&node.cluster.nodes[0]->service.waits, blocker, orders_raft_group());
 }
 
-static void test_delayed_produce_is_checked_again_when_it_resumes(void **state)
+TEST(test_delayed_produce_is_checked_again_when_it_resumes)
 {
     struct waiter blocker;
     struct bytes batch;
     struct kafka_produce_response response;
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
     waiter_init(&node.cluster.nodes[0]->service.waits, &blocker, true, keep_waiting);
     keep_waiting(&blocker);
@@ -299,9 +290,8 @@ static void allow_consuming(void)
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
 }
 
-static void test_member_is_removed_when_it_loses_the_group(void **state)
+TEST(test_member_is_removed_when_it_loses_the_group)
 {
-    (void)state;
     allow_consuming();
     join(&alice, "group=g member_id=a topics=orders");
     expect_assignment(&alice, orders);
@@ -313,9 +303,8 @@ static void test_member_is_removed_when_it_loses_the_group(void **state)
     assert_int_equal(json_array_size(members_seen_by(&node.admin)), 0);
 }
 
-static void test_pattern_follows_the_topics_that_the_member_may_describe(void **state)
+TEST(test_pattern_follows_the_topics_that_the_member_may_describe)
 {
-    (void)state;
     allow_consuming();
     join(&alice, "group=g member_id=a pattern=*");
     expect_assignment(&alice, orders);
@@ -325,9 +314,8 @@ static void test_pattern_follows_the_topics_that_the_member_may_describe(void **
     expect_assignment(&alice, secret);
 }
 
-static void test_members_with_one_pattern_and_different_rights_get_different_topics(void **state)
+TEST(test_members_with_one_pattern_and_different_rights_get_different_topics)
 {
-    (void)state;
     allow_consuming();
     join(&node.admin, "group=g member_id=first pattern=sec*");
     join(&alice, "group=g member_id=second pattern=sec*");
@@ -339,9 +327,8 @@ static void test_members_with_one_pattern_and_different_rights_get_different_top
                          strcmp(json_string_value(json_object_get(m, "id")), "first") == 0);
 }
 
-static void test_member_id_of_another_user_grants_none_of_its_topics(void **state)
+TEST(test_member_id_of_another_user_grants_none_of_its_topics)
 {
-    (void)state;
     allow_consuming();
     join(&node.admin, "group=g member_id=m topics=secret");
     expect_assignment(&node.admin, secret);
@@ -352,9 +339,8 @@ static void test_member_id_of_another_user_grants_none_of_its_topics(void **stat
     expect_assignment(&alice, orders);
 }
 
-static void test_new_coordinator_limits_a_member_that_has_not_reconnected(void **state)
+TEST(test_new_coordinator_limits_a_member_that_has_not_reconnected)
 {
-    (void)state;
     allow_consuming();
     join(&alice, "group=g member_id=a instance_id=static pattern=* session_timeout_ms=600000");
     expect_assignment(&alice, orders);
@@ -368,10 +354,9 @@ static void test_new_coordinator_limits_a_member_that_has_not_reconnected(void *
 
 /* ---- classic groups ---- */
 
-static void test_waiting_join_ends_when_the_right_is_revoked(void **state)
+TEST(test_waiting_join_ends_when_the_right_is_revoked)
 {
     struct kafka_join_group_response response;
-    (void)state;
     allow_consuming();
     int32_t correlation = send_kafka(&kafka, KAFKA_API_JOIN_GROUP, 3,
                                      "group_id=g session_timeout_ms=60000 rebalance_timeout_ms=60000 "
@@ -385,7 +370,7 @@ static void test_waiting_join_ends_when_the_right_is_revoked(void **state)
     sim_run_for(node.cluster.sim, 20 * NS_PER_S); /* The rebalance completes without the request. */
 }
 
-static void test_waiting_sync_ends_when_the_right_is_revoked(void **state)
+TEST(test_waiting_sync_ends_when_the_right_is_revoked)
 {
     static const char request[] = "group_id=g session_timeout_ms=60000 rebalance_timeout_ms=60000 "
                                   "protocol_type=consumer protocols.name=range";
@@ -393,7 +378,6 @@ static void test_waiting_sync_ends_when_the_right_is_revoked(void **state)
     struct kafka_join_group_response joined;
     struct kafka_sync_group_response synced;
     char text[256];
-    (void)state;
     allow_consuming();
     access_node_connect_kafka(&node, &leader, LOCAL_NODES_ADMIN);
     send_kafka(&leader, KAFKA_API_JOIN_GROUP, 3, request);
@@ -417,9 +401,32 @@ static void test_waiting_sync_ends_when_the_right_is_revoked(void **state)
 
 /* ---- several nodes ---- */
 
-static void test_subscription_ends_when_the_right_is_revoked_through_another_node(void **state)
+/* The rules are changed through node 1. Alice uses another node, which leads partition 0 of `orders`. */
+static int set_up_three_nodes(void **)
 {
-    (void)state;
+    static const char *const users[] = {"alice", NULL};
+    arena_init(&arena, ARENA_BYTES);
+    local_nodes_open_with_users(&node.cluster, unit_seed(), 3, users, adjust);
+    local_nodes_connect(&node.cluster, 0, &node.admin);
+    assert_int_equal(client_run(&node.admin, NULL, "drainNode", "{'node': 1}"), 0);
+    create_topic(&node.admin, "orders", 1, 3, orders);
+    local_nodes_connect_as(&node.cluster, find_leader(&node.admin, "orders", 0, 1) - 1, &alice, "alice");
+    access_node_connect_kafka(&node, &kafka, "alice");
+    return 0;
+}
+
+static int tear_down(void **)
+{
+    client_close(&alice);
+    kafka_client_close(&kafka);
+    access_node_close(&node);
+    arena_close(&arena);
+    return 0;
+}
+
+TEST_WITH(test_subscription_ends_when_the_right_is_revoked_through_another_node, set_up_three_nodes,
+          tear_down)
+{
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     settle();
     subscribe();
@@ -430,9 +437,8 @@ static void test_subscription_ends_when_the_right_is_revoked_through_another_nod
 
 /* ---- cached metadata ---- */
 
-static void test_known_view_changes_with_the_rules(void **state)
+TEST(test_known_view_changes_with_the_rules)
 {
-    (void)state;
     allow_consuming();
     settle();
     Flotilla__MetadataResponse *before = client_metadata(&alice, "orders", 0);
@@ -453,9 +459,8 @@ static void adjust(struct node_config *config)
     config->cache_bytes = 64 * 1024;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     arena_init(&arena, ARENA_BYTES);
     access_node_open(&node, unit_seed(), adjust);
     create_topic(&node.admin, "orders", 1, 1, orders);
@@ -465,53 +470,4 @@ static int set_up(void **state)
     return 0;
 }
 
-/* The rules are changed through node 1. Alice uses another node, which leads partition 0 of `orders`. */
-static int set_up_three_nodes(void **state)
-{
-    static const char *const users[] = {"alice", NULL};
-    (void)state;
-    arena_init(&arena, ARENA_BYTES);
-    local_nodes_open_with_users(&node.cluster, unit_seed(), 3, users, adjust);
-    local_nodes_connect(&node.cluster, 0, &node.admin);
-    assert_int_equal(client_run(&node.admin, NULL, "drainNode", "{'node': 1}"), 0);
-    create_topic(&node.admin, "orders", 1, 3, orders);
-    local_nodes_connect_as(&node.cluster, find_leader(&node.admin, "orders", 0, 1) - 1, &alice, "alice");
-    access_node_connect_kafka(&node, &kafka, "alice");
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    client_close(&alice);
-    kafka_client_close(&kafka);
-    access_node_close(&node);
-    arena_close(&arena);
-    return 0;
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_idle_subscription_ends_when_its_rule_is_deleted),
-        TEST(test_subscription_ends_when_a_deny_rule_is_added),
-        TEST(test_subscription_continues_after_an_unrelated_change),
-        TEST(test_streams_deliver_no_record_before_they_are_notified),
-        TEST(test_waiting_fetches_end_when_the_right_is_revoked),
-        TEST(test_fetch_drops_a_read_that_completes_after_the_revocation),
-        TEST(test_delayed_produce_is_checked_again_when_it_resumes),
-        TEST(test_member_is_removed_when_it_loses_the_group),
-        TEST(test_pattern_follows_the_topics_that_the_member_may_describe),
-        TEST(test_members_with_one_pattern_and_different_rights_get_different_topics),
-        TEST(test_member_id_of_another_user_grants_none_of_its_topics),
-        TEST(test_new_coordinator_limits_a_member_that_has_not_reconnected),
-        TEST(test_waiting_join_ends_when_the_right_is_revoked),
-        TEST(test_waiting_sync_ends_when_the_right_is_revoked),
-        cmocka_unit_test_setup_teardown(test_subscription_ends_when_the_right_is_revoked_through_another_node,
-                                        set_up_three_nodes, tear_down),
-        TEST(test_known_view_changes_with_the_rules),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_FIXTURE(set_up, tear_down);

@@ -15,11 +15,9 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TEXT_SIZE = 1024, LIFETIME_MS = 120000, PATIENCE_MS = 30000 };
 
@@ -129,10 +127,11 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_cookie_works_on_every_node_and_after_restarts_until_its_logout(void **state)
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
+TEST(test_cookie_works_on_every_node_and_after_restarts_until_its_logout)
 {
     char ended[TEXT_SIZE], kept[TEXT_SIZE], list[2 * TEXT_SIZE];
-    (void)state;
     assert_int_equal(SEND("POST", "/auth/session", .user = "alice", .password = "wrong"), 401);
     assert_string_equal(set_cookie, "");
     log_in(1, "alice", kept);
@@ -152,10 +151,9 @@ static void test_cookie_works_on_every_node_and_after_restarts_until_its_logout(
     assert_int_equal(SEND("GET", "/metrics", .cookie = kept), 403); /* The user has no right. */
 }
 
-static void test_cookie_is_ignored_in_requests_of_other_origins(void **state)
+TEST(test_cookie_is_ignored_in_requests_of_other_origins)
 {
     char cookie[TEXT_SIZE];
-    (void)state;
     log_in(0, "alice", cookie);
     assert_int_equal(SEND(.cookie = cookie, .fetch_site = "same-origin"), 200);
     assert_int_equal(SEND(.cookie = cookie, .fetch_site = "same-site"), 401);
@@ -167,10 +165,9 @@ static void test_cookie_is_ignored_in_requests_of_other_origins(void **state)
     assert_everywhere(cookie, 200);
 }
 
-static void test_cookie_fails_when_changed_or_without_tls(void **state)
+TEST(test_cookie_fails_when_changed_or_without_tls)
 {
     char cookie[TEXT_SIZE];
-    (void)state;
     log_in(0, "alice", cookie);
     for (char *at = strchr(cookie, '=') + 1; *at != '\0'; at++) {
         char original = *at;
@@ -183,10 +180,9 @@ static void test_cookie_fails_when_changed_or_without_tls(void **state)
     assert_int_equal(SEND(.cookie = cookie), 200);
 }
 
-static void test_session_expires_and_cannot_renew_itself(void **state)
+TEST(test_session_expires_and_cannot_renew_itself)
 {
     char cookie[TEXT_SIZE];
-    (void)state;
     log_in(0, "alice", cookie);
     assert_non_null(strstr(set_cookie, "Max-Age=120;"));
     assert_int_equal(SEND("POST", "/auth/session", .cookie = cookie), 401);
@@ -196,10 +192,9 @@ static void test_session_expires_and_cannot_renew_itself(void **state)
     assert_everywhere(cookie, 401);
 }
 
-static void test_session_ends_with_its_password_or_user(void **state)
+TEST(test_session_ends_with_its_password_or_user)
 {
     char cookie[TEXT_SIZE], admin[TEXT_SIZE], json[TEXT_SIZE];
-    (void)state;
     log_in(0, LOCAL_NODES_ADMIN, admin);
     log_in(0, "alice", cookie);
     snprintf(json, sizeof(json), "{\"password\":\"%s\"}", test_password("alice"));
@@ -214,10 +209,9 @@ static void test_session_ends_with_its_password_or_user(void **state)
     assert_everywhere(cookie, 401);
 }
 
-static void test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout(void **state)
+TEST(test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout)
 {
     char cookie[TEXT_SIZE];
-    (void)state;
     log_in(2, "alice", cookie);
     assert_everywhere(cookie, 200);
     sim_host_isolate(cluster.hosts[2]);
@@ -243,10 +237,9 @@ static void test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logo
     assert_everywhere(cookie, 200);
 }
 
-static void test_logouts_of_one_user_are_limited_without_affecting_others(void **state)
+TEST(test_logouts_of_one_user_are_limited_without_affecting_others)
 {
     char cookie[TEXT_SIZE], admin[TEXT_SIZE];
-    (void)state;
     const uint64_t limit = limit_value(NULL, LIMIT_USER_LOGOUTS);
     for (unsigned i = 0; i <= limit; i++) {
         log_in(0, "alice", cookie);
@@ -273,11 +266,10 @@ static void assert_share_reached(enum limit_id id, const char *account)
     assert_string_equal(users[0], account);
 }
 
-static void test_users_of_one_scope_leave_logouts_for_others(void **state)
+TEST(test_users_of_one_scope_leave_logouts_for_others)
 {
     static const char *const members[] = {"team-a", "team-b"};
     struct client c;
-    (void)state;
     local_nodes_connect(&cluster, 0, &c);
     assert_int_equal(
         client_run(&c, NULL, "alterQuota", "{'user': '" ACL_SCOPE_PREFIX "team-', 'storage_bytes': 1000000}"),
@@ -342,10 +334,9 @@ static int check_with(struct metadata *m, const char *cookie)
     return status;
 }
 
-static void test_restore_revives_no_session(void **state)
+TEST(test_restore_revives_no_session)
 {
     char ended[TEXT_SIZE], of_deleted[TEXT_SIZE], kept[TEXT_SIZE];
-    (void)state;
     log_in(0, LOCAL_NODES_ADMIN, ended);
     log_in(0, LOCAL_NODES_ADMIN, kept);
     log_in(0, "alice", of_deleted);
@@ -371,14 +362,13 @@ static void test_restore_revives_no_session(void **state)
     metadata_destroy(archived);
 }
 
-static void test_recovery_that_may_lose_a_logout_ends_all_sessions(void **state)
+TEST(test_recovery_that_may_lose_a_logout_ends_all_sessions)
 {
     char cookie[TEXT_SIZE];
     uint8_t packed[64];
     Flotilla__Loss loss = FLOTILLA__LOSS__INIT;
     Flotilla__Recover recover = FLOTILLA__RECOVER__INIT;
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    (void)state;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
     command.recover = &recover;
     log_in(0, "alice", cookie);
@@ -404,12 +394,11 @@ static void log_out(struct browser_sessions *t, uint64_t user, uint64_t n)
     browser_sessions_log_out(t, &record);
 }
 
-static void test_dropped_logouts_stay_in_effect_also_in_a_snapshot(void **state)
+TEST_WITH(test_dropped_logouts_stay_in_effect_also_in_a_snapshot, NULL, NULL)
 {
     enum { OWN = 3 * LOGOUTS_PER_USER, ALL = OWN + LOGOUTS_MAX + 10 };
     struct browser_sessions t = {0}, restored = {0};
     Flotilla__AccessSnapshot snapshot = FLOTILLA__ACCESS_SNAPSHOT__INIT;
-    (void)state;
     for (uint64_t n = 1; n <= OWN; n++)
         log_out(&t, 1, n);
     assert_int_equal(t.logout_count, LOGOUTS_PER_USER);
@@ -430,10 +419,9 @@ static void test_dropped_logouts_stay_in_effect_also_in_a_snapshot(void **state)
     browser_sessions_close(&restored);
 }
 
-static void test_keys_of_a_node_are_limited_and_expire_after_their_replacement(void **state)
+TEST_WITH(test_keys_of_a_node_are_limited_and_expire_after_their_replacement, NULL, NULL)
 {
     struct metadata *m = metadata_create();
-    (void)state;
     for (uint64_t n = 1; n <= SESSION_KEYS_PER_NODE + 2; n++) {
         uint8_t key[SESSION_KEY_SIZE] = {0};
         Flotilla__SessionKeyRecord record = FLOTILLA__SESSION_KEY_RECORD__INIT;
@@ -451,25 +439,4 @@ static void test_keys_of_a_node_are_limited_and_expire_after_their_replacement(v
     assert_non_null(metadata_session_key(m, 3, 4000));
     assert_null(metadata_session_key(m, 3, 4001));
     metadata_destroy(m);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_cookie_works_on_every_node_and_after_restarts_until_its_logout),
-        TEST(test_cookie_is_ignored_in_requests_of_other_origins),
-        TEST(test_cookie_fails_when_changed_or_without_tls),
-        TEST(test_session_expires_and_cannot_renew_itself),
-        TEST(test_session_ends_with_its_password_or_user),
-        TEST(test_isolated_node_accepts_no_cookie_and_reports_an_unconfirmed_logout),
-        TEST(test_logouts_of_one_user_are_limited_without_affecting_others),
-        TEST(test_users_of_one_scope_leave_logouts_for_others),
-        TEST(test_restore_revives_no_session),
-        TEST(test_recovery_that_may_lose_a_logout_ends_all_sessions),
-        cmocka_unit_test(test_dropped_logouts_stay_in_effect_also_in_a_snapshot),
-        cmocka_unit_test(test_keys_of_a_node_are_limited_and_expire_after_their_replacement),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

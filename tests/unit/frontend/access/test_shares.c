@@ -63,9 +63,8 @@ static bool every_pool_leaves_room(void)
     return holds;
 }
 
-static void test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve(void **state)
+TEST(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve)
 {
-    (void)state;
     assert_checker_works(every_pool_leaves_room);
 }
 
@@ -98,19 +97,17 @@ static bool large_request_passes_half_sent_frames(void)
     return has_response;
 }
 
-static void test_half_sent_frames_do_not_delay_another_user(void **state)
+TEST(test_half_sent_frames_do_not_delay_another_user)
 {
-    (void)state;
     assert_shared(LIMIT_INPUT_BYTES, large_request_passes_half_sent_frames);
 }
 
 /* Two other users have the overdrafts, so alice's only connection waits for memory while her login ends. */
-static void test_login_again_while_large_frame_waits_keeps_connection(void **state)
+TEST(test_login_again_while_large_frame_waits_keeps_connection)
 {
     static struct client holders[2], alice;
     struct scram_client scram;
     struct bytes frames = {0};
-    (void)state;
     access_node_open(&node, seed, adjust);
     access_node_connect(&node, &alice, "alice");
     for (unsigned i = 0; i < 2; i++) {
@@ -227,9 +224,8 @@ static unsigned count_pending_logins(void)
     return count;
 }
 
-static void test_first_http_login_waits_its_turn_behind_flood_from_same_address(void **state)
+TEST(test_first_http_login_waits_its_turn_behind_flood_from_same_address)
 {
-    (void)state;
     for (unsigned i = 0; i < 2; i++) {
         open_logins();
         flood_logins(LOGINS_MAX - 1, 1, i == 0 ? NULL : LOCAL_NODES_ADMIN);
@@ -238,9 +234,8 @@ static void test_first_http_login_waits_its_turn_behind_flood_from_same_address(
     }
 }
 
-static void test_first_http_logins_displace_flood_from_other_addresses(void **state)
+TEST(test_first_http_logins_displace_flood_from_other_addresses)
 {
-    (void)state;
     for (unsigned hosts = 1; hosts <= LOGINS_MIN; hosts *= LOGINS_MIN) {
         open_logins();
         flood_logins(FLOOD / 2, hosts, hosts == 1 ? NULL : LOCAL_NODES_ADMIN);
@@ -253,10 +248,9 @@ static void test_first_http_logins_displace_flood_from_other_addresses(void **st
     }
 }
 
-static void test_flood_of_http_logins_yields_to_other_names_and_to_requests(void **state)
+TEST(test_flood_of_http_logins_yields_to_other_names_and_to_requests)
 {
     struct fair_hold requests = {0};
-    (void)state;
     open_logins();
     flood_logins(FLOOD, 1, "alice");
     fair_hold_open(&requests, sessions_pool(&node.cluster.nodes[0]->service.sessions, POOL_HTTP_REQUESTS),
@@ -270,16 +264,8 @@ static void test_flood_of_http_logins_yields_to_other_names_and_to_requests(void
     close_logins();
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lone_user_gets_most_of_a_pool_and_administrator_keeps_a_reserve),
-        cmocka_unit_test(test_half_sent_frames_do_not_delay_another_user),
-        cmocka_unit_test(test_login_again_while_large_frame_waits_keeps_connection),
-        cmocka_unit_test(test_first_http_login_waits_its_turn_behind_flood_from_same_address),
-        cmocka_unit_test(test_first_http_logins_displace_flood_from_other_addresses),
-        cmocka_unit_test(test_flood_of_http_logins_yields_to_other_names_and_to_requests),
-    };
     seed = unit_seed();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -2,12 +2,10 @@
 #include "node/frontend/sqs/services.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -68,7 +66,7 @@ static void check_sqs_denied(struct access_node *node, const struct sqs_row *row
         (void)call_sqs(node, row, queue, "alice", "AccessDenied");
 }
 
-static void test_sqs_action_needs_exactly_its_right(void **state)
+TEST_WITH(test_sqs_action_needs_exactly_its_right, rights_set_up, rights_tear_down)
 {
     struct access_node *node = *state;
     const struct sqs_row *create = &sqs_rows[0];
@@ -101,18 +99,8 @@ static void check_action_has_rule(const char *action)
     check_is_documented(action);
 }
 
-static void test_every_request_type_has_a_documented_rule(void **state)
+TEST(test_every_request_type_has_a_documented_rule)
 {
-    (void)state;
     for (size_t i = 0; sqs_service.actions[i] != NULL; i++)
         check_action_has_rule(sqs_service.actions[i]->name);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
-        RIGHTS_TEST(test_sqs_action_needs_exactly_its_right),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

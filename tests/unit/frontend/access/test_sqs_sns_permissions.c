@@ -3,13 +3,11 @@
 #include "node/service/queues/definitions/notifications.h"
 #include "tests/unit/support/permissions/rights.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "node/frontend/sqs/sns/sns.h"
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -74,7 +72,7 @@ static bool call(struct access_node *node, const struct sns_row *row, const char
     return has_name;
 }
 
-static void test_action_needs_exactly_its_rights(void **state)
+TEST_WITH(test_action_needs_exactly_its_rights, rights_set_up, rights_tear_down)
 {
     struct access_node *node = *state;
     for (const struct sns_row *row = rows; row < rows + COUNT(rows); row++) {
@@ -108,9 +106,8 @@ static void test_action_needs_exactly_its_rights(void **state)
     }
 }
 
-static void test_every_action_has_a_documented_rule(void **state)
+TEST(test_every_action_has_a_documented_rule)
 {
-    (void)state;
     for (const struct sqs_action *const *action = sns_service.actions; *action != NULL; action++) {
         size_t i = 0;
         while (i < COUNT(rows) && strcmp(rows[i].action, (*action)->name) != 0)
@@ -120,13 +117,4 @@ static void test_every_action_has_a_documented_rule(void **state)
             fail_msg("%s has no row in " __FILE__, (*action)->name);
         check_is_documented((*action)->name);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_action_has_a_documented_rule),
-        RIGHTS_TEST(test_action_needs_exactly_its_rights),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

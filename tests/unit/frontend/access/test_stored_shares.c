@@ -62,9 +62,8 @@ static bool polling_groups_leave_room(void)
     return table_leaves_room(create_polling_group);
 }
 
-static void test_user_cannot_take_all_groups_or_transactional_ids(void **state)
+TEST(test_user_cannot_take_all_groups_or_transactional_ids)
 {
-    (void)state;
     assert_share_is_stored(LIMIT_GROUPS, groups_leave_room);
     assert_share_is_stored(LIMIT_GROUPS, classic_groups_leave_room);
     assert_share_is_stored(LIMIT_GROUPS, polling_groups_leave_room);
@@ -119,9 +118,8 @@ static bool open_transactions_leave_room(void)
     return space_leaves_room(begin_transaction, 5);
 }
 
-static void test_user_cannot_take_all_share_groups_or_open_transactions(void **state)
+TEST(test_user_cannot_take_all_share_groups_or_open_transactions)
 {
-    (void)state;
     assert_shared(LIMIT_SHARE_GROUPS, share_groups_leave_room);
     assert_share_is_stored(LIMIT_OPEN_TRANSACTIONS, open_transactions_leave_room);
 }
@@ -187,9 +185,8 @@ static bool offsets_leave_room(void)
     return space_leaves_room(commit_large_offsets, 170);
 }
 
-static void test_user_cannot_take_all_space_for_members_or_offsets(void **state)
+TEST(test_user_cannot_take_all_space_for_members_or_offsets)
 {
-    (void)state;
     assert_share_is_stored(LIMIT_CLASSIC_TABLE_BYTES, members_leave_room);
     groups_max = 1000;
     assert_share_is_stored(LIMIT_OFFSET_BYTES, offsets_leave_room);
@@ -219,9 +216,8 @@ static bool schemas_leave_room(void)
     return holds;
 }
 
-static void test_user_cannot_take_all_space_for_schemas(void **state)
+TEST(test_user_cannot_take_all_space_for_schemas)
 {
-    (void)state;
     assert_share_is_stored(LIMIT_REGISTRY_BYTES, schemas_leave_room);
 }
 
@@ -250,9 +246,8 @@ static bool replicas_leave_room(void)
     return holds;
 }
 
-static void test_user_cannot_take_all_replicas(void **state)
+TEST(test_user_cannot_take_all_replicas)
 {
-    (void)state;
     assert_shared(LIMIT_REPLICAS, replicas_leave_room);
 }
 
@@ -289,9 +284,8 @@ static bool change_passes_a_burst(void)
     return c.last_position < REPLICAS_MAX / 4;
 }
 
-static void test_burst_of_changes_does_not_delay_another_user(void **state)
+TEST(test_burst_of_changes_does_not_delay_another_user)
 {
-    (void)state;
     assert_shared(LIMIT_CONTROLLER_REQUESTS, change_passes_a_burst);
 }
 
@@ -326,9 +320,8 @@ static bool definitions_leave_room(void)
     return change_large_binding("bob", count + 1, true) == 0;
 }
 
-static void test_user_cannot_take_all_space_for_definitions(void **state)
+TEST(test_user_cannot_take_all_space_for_definitions)
 {
-    (void)state;
     assert_share_is_stored(LIMIT_STORED_DEFINITION_BYTES, definitions_leave_room);
 }
 
@@ -363,9 +356,8 @@ static bool routing_leaves_room(void)
     return holds && add_costly_binding(LOCAL_NODES_ADMIN, ++count) == 0;
 }
 
-static void test_user_cannot_take_all_routing_time_of_a_vhost(void **state)
+TEST(test_user_cannot_take_all_routing_time_of_a_vhost)
 {
-    (void)state;
     assert_shared(LIMIT_ROUTING_COST, routing_leaves_room);
 }
 
@@ -409,25 +401,13 @@ static bool metadata_leaves_room(void)
     return holds;
 }
 
-static void test_user_cannot_fill_the_metadata_with_all_tables_together(void **state)
+TEST(test_user_cannot_fill_the_metadata_with_all_tables_together)
 {
-    (void)state;
     assert_shared(LIMIT_METADATA_BYTES, metadata_leaves_room);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_user_cannot_take_all_groups_or_transactional_ids),
-        cmocka_unit_test(test_user_cannot_take_all_share_groups_or_open_transactions),
-        cmocka_unit_test(test_user_cannot_take_all_space_for_members_or_offsets),
-        cmocka_unit_test(test_user_cannot_take_all_space_for_schemas),
-        cmocka_unit_test(test_user_cannot_take_all_replicas),
-        cmocka_unit_test(test_burst_of_changes_does_not_delay_another_user),
-        cmocka_unit_test(test_user_cannot_take_all_space_for_definitions),
-        cmocka_unit_test(test_user_cannot_take_all_routing_time_of_a_vhost),
-        cmocka_unit_test(test_user_cannot_fill_the_metadata_with_all_tables_together),
-    };
     seed = unit_seed();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

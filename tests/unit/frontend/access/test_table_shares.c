@@ -140,7 +140,7 @@ static bool small_table_leaves_room_and_names_user(void)
            strcmp(users[0], "alice") == 0;
 }
 
-static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
+TEST(test_user_cannot_fill_a_small_table_and_is_named)
 {
     enum { STORED = 4 };
     static const struct small_table tables[] = {
@@ -165,7 +165,6 @@ static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
         {LIMIT_TOPIC_LABEL_BYTES, 4096, call_api, "createTopic",
          "{'name': 't%u', 'partitions': 1, 'settings': {'label.l': '%0100u'}}"},
     };
-    (void)state;
     groups_max = 1000;
     for (small_table = tables; small_table < tables + sizeof(tables) / sizeof(tables[0]); small_table++) {
         (small_table < tables + STORED ? assert_share_is_stored : assert_shared)(
@@ -173,10 +172,9 @@ static void test_user_cannot_fill_a_small_table_and_is_named(void **state)
     }
 }
 
-static void test_deleted_or_denied_user_loses_only_its_own_producers(void **state)
+TEST(test_deleted_or_denied_user_loses_only_its_own_producers)
 {
     static const struct small_table producers = {LIMIT_PRODUCERS, 101, .add = create_producer};
-    (void)state;
     small_table = &producers;
     for (unsigned is_deleted = 0; is_deleted < 2; is_deleted++) {
         access_node_open(&node, seed, adjust);
@@ -238,18 +236,16 @@ static void check_transactional_ids_are_freed(bool is_deleted, bool is_in_scope)
     access_node_close(&node);
 }
 
-static void test_revoked_user_loses_the_transactional_ids_that_it_has_initialized_last(void **state)
+TEST(test_revoked_user_loses_the_transactional_ids_that_it_has_initialized_last)
 {
-    (void)state;
     for (unsigned i = 0; i < 4; i++)
         check_transactional_ids_are_freed(i & 1, i & 2);
 }
 
-static void test_markers_count_for_the_creator_of_their_transaction(void **state)
+TEST(test_markers_count_for_the_creator_of_their_transaction)
 {
     static const struct small_table markers = {LIMIT_PARTITION_PRODUCERS, 12, .add = abort_empty_transaction},
                                     batches = {LIMIT_PARTITION_PRODUCERS, 12, .add = create_producer};
-    (void)state;
     access_node_open(&node, seed, adjust);
     create_shared_topic();
     small_table = &markers;
@@ -280,11 +276,10 @@ static int64_t new_producer_id(struct kafka_client *c)
     return r.producer_id;
 }
 
-static void test_new_producer_after_regained_access_is_not_fenced(void **state)
+TEST(test_new_producer_after_regained_access_is_not_fenced)
 {
     const struct acl deny = {ACL_TOPIC, ACL_LITERAL, "t", "User:alice", ACL_WILDCARD, ACL_WRITE, ACL_DENY};
     struct kafka_client c;
-    (void)state;
     access_node_open(&node, seed, adjust);
     create_shared_topic();
     limit_override(node.cluster.nodes[0]->env, LIMIT_PRODUCERS, 100);
@@ -301,15 +296,8 @@ static void test_new_producer_after_regained_access_is_not_fenced(void **state)
     access_node_close(&node);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_user_cannot_fill_a_small_table_and_is_named),
-        cmocka_unit_test(test_deleted_or_denied_user_loses_only_its_own_producers),
-        cmocka_unit_test(test_revoked_user_loses_the_transactional_ids_that_it_has_initialized_last),
-        cmocka_unit_test(test_markers_count_for_the_creator_of_their_transaction),
-        cmocka_unit_test(test_new_producer_after_regained_access_is_not_fenced),
-    };
     seed = unit_seed();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -17,23 +17,23 @@ static struct client alice, bob;
 #define AS(client, ...)   client_run(client, NULL, __VA_ARGS__)
 #define MUST(client, ...) assert_int_equal(AS(client, __VA_ARGS__), 0)
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, seed, NULL);
     access_node_connect(&node, &alice, "alice");
     access_node_connect(&node, &bob, "bob");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&alice);
     client_close(&bob);
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void allow_prefix(enum acl_resource resource, const char *prefix)
 {
@@ -112,7 +112,7 @@ static const struct way {
     {COMMAND(ALTER_GROUP), .store = configure_group},
 };
 
-static void test_every_command_that_stores_bytes_has_a_way(void **state)
+TEST_WITH(test_every_command_that_stores_bytes_has_a_way, NULL, NULL)
 {
     static const Flotilla__MetadataCommand__CommandCase others[] = {
         COMMAND(CREATE_VHOST),     COMMAND(ALTER_VHOST),    /* These are for administrators. */
@@ -120,7 +120,6 @@ static void test_every_command_that_stores_bytes_has_a_way(void **state)
         COMMAND(PUT_SAVED_CURSOR),                          /* It has the limit user_saved_cursors. */
     };
     const ProtobufCMessageDescriptor *d = &flotilla__metadata_command__descriptor;
-    (void)state;
     for (const ProtobufCFieldDescriptor *f = d->fields; f < d->fields + d->n_fields; f++) {
         const struct command_type *type =
             command_type_of(&(Flotilla__MetadataCommand){.command_case = f->id});
@@ -166,7 +165,7 @@ static bool way_leaves_room(void)
            strcmp(users[0], "alice") == 0;
 }
 
-static void test_every_way_to_store_a_definition_takes_the_share(void **state)
+TEST_WITH(test_every_way_to_store_a_definition_takes_the_share, NULL, NULL)
 {
     for (way = ways; way < ways + COUNT_OF(ways); way++) {
         for (int is_sabotaged = 0; is_sabotaged <= (way == ways); is_sabotaged++) {
@@ -179,11 +178,10 @@ static void test_every_way_to_store_a_definition_takes_the_share(void **state)
     }
 }
 
-static void test_rejected_user_who_holds_little_is_not_named(void **state)
+TEST(test_rejected_user_who_holds_little_is_not_named)
 {
     struct service *service = &node.cluster.nodes[0]->service;
     const char *users[LIMIT_NAMED_USERS];
-    (void)state;
     allow_all(ACL_EXCHANGE);
     limit_override(service->env, LIMIT_EXCHANGES, 32);
     for (unsigned i = 0; i < 30; i++)
@@ -194,10 +192,9 @@ static void test_rejected_user_who_holds_little_is_not_named(void **state)
 }
 
 /* The node creates that queue, without a requester. */
-static void test_dead_letter_queue_takes_the_share_of_its_source(void **state)
+TEST(test_dead_letter_queue_takes_the_share_of_its_source)
 {
     unsigned count = 0;
-    (void)state;
     allow_all(ACL_QUEUE);
     limit_override(node.cluster.nodes[0]->env, LIMIT_QUEUES, 8);
     while (AS(&alice, "putQueue", "{'queue': 'q%u', 'settings': {'ttl': '1ms'}}", count) == 0)
@@ -212,12 +209,11 @@ static void test_dead_letter_queue_takes_the_share_of_its_source(void **state)
     assert_true(shows(&alice, "expired", "browseQueue", "{'queue': 'q0.dead'}"));
 }
 
-static void test_tenants_leave_room_for_an_operator_policy(void **state)
+TEST(test_tenants_leave_room_for_an_operator_policy)
 {
     static const char policy[] =
         "{'policy': 'p%u', 'pattern': '^z', 'operator': %s, 'settings': {'ttl': '1s'}}";
     unsigned count = 0;
-    (void)state;
     allow_all(ACL_QUEUE);
     allow_all(ACL_EXCHANGE);
     limit_override(node.cluster.nodes[0]->env, LIMIT_VHOST_POLICIES, 16);
@@ -234,10 +230,9 @@ static void test_tenants_leave_room_for_an_operator_policy(void **state)
     "\\'Principal\\': \\'*\\', \\'Action\\': [" actions "]}}'}}"
 #define HIDING DENYING("\\'sqs:Get*\\', \\'sqs:List*\\'")
 
-static void test_policy_does_not_hide_a_queue_from_those_who_administer_it(void **state)
+TEST(test_policy_does_not_hide_a_queue_from_those_who_administer_it)
 {
     static const char *const roles[] = {"viewer", "operator", "admin"};
-    (void)state;
     allow_all(ACL_QUEUE);
     MUST(&alice, "putQueue", HIDING);
     assert_false(shows(&bob, "t.q", "listQueues", "{}"));
@@ -252,9 +247,8 @@ static void test_policy_does_not_hide_a_queue_from_those_who_administer_it(void 
     assert_true(shows(&bob, "t.q", "listQueues", "{}"));
 }
 
-static void test_policy_of_a_queue_does_not_veto_an_administrator(void **state)
+TEST(test_policy_of_a_queue_does_not_veto_an_administrator)
 {
-    (void)state;
     allow_all(ACL_QUEUE);
     MUST(&node.admin, "assignRole", "{'role': 'admin', 'user': 'bob'}");
     MUST(&node.admin, "putQueue", DENYING("\\'*\\'"));
@@ -275,10 +269,9 @@ static void assert_export_omits(struct client *c, const char *text)
     assert_true(shows(c, "\"complete\": false", "exportDefinitions", "{'partial': true}"));
 }
 
-static void test_export_that_omits_something_fails(void **state)
+TEST(test_export_that_omits_something_fails)
 {
     static const enum acl_resource resources[] = {ACL_TOPIC, ACL_QUEUE, ACL_EXCHANGE, ACL_SCHEMA};
-    (void)state;
     MUST(&node.admin, "assignRole", "{'role': 'admin', 'user': 'bob'}");
     MUST(&node.admin, "createTopic", "{'name': 'x', 'partitions': 1}");
     MUST(&node.admin, "putQueue", "{'queue': 'x'}");
@@ -298,11 +291,10 @@ static void test_export_that_omits_something_fails(void **state)
     assert_export_omits(&alice, "its Policy hides it");
 }
 
-static void test_sources_of_a_policy_are_charged_and_paced(void **state)
+TEST(test_sources_of_a_policy_are_charged_and_paced)
 {
     enum { QUEUES = 60, GLOB_BYTES = 15000, CALLS = 16 };
     struct env *env = node.cluster.nodes[0]->env;
-    (void)state;
     MUST(&node.admin, "putExchange", "{'exchange': 'sns', 'type': 'x-sns'}");
     for (unsigned i = 0; i < QUEUES; i++) {
         MUST(&node.admin, "putQueue",
@@ -323,10 +315,9 @@ static void test_sources_of_a_policy_are_charged_and_paced(void **state)
     assert_in_range(pace_peak_cost(env), QUEUES * GLOB_BYTES * 4, 4 * PACE_ITERATION_COST);
 }
 
-static void test_internal_queues_of_every_virtual_host_are_closed(void **state)
+TEST(test_internal_queues_of_every_virtual_host_are_closed)
 {
     static const char *const vhosts[] = {"/", "team"};
-    (void)state;
     MUST(&node.admin, "putVhost", "{'vhost': 'team'}");
     access_node_add_rule(&node, alice_may(ACL_ALL, ACL_QUEUE, ACL_WILDCARD));
     struct session session;
@@ -361,14 +352,13 @@ static bool is_listed(const char *const *names, const char *name)
     return *names != NULL;
 }
 
-static void test_setting_that_names_an_object_needs_a_right_on_it(void **state)
+TEST(test_setting_that_names_an_object_needs_a_right_on_it)
 {
     /* Their texts are no names. A new setting is taken for a name until it is listed here. */
     static const char *const plain[] = {"filter", "subjects", "dead-letter-routing-key", NULL};
     static const char *const contexts[] = {"", "'topic': 't.own',", "'schema-validation': 'id',"};
     const struct queue_setting_key *key;
     unsigned denials = 0, number = 0;
-    (void)state;
     create_secrets();
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         for (size_t k = 0;
@@ -398,9 +388,8 @@ static void erase_soon(struct node_config *config)
     config->erasure_deadline_ms = 80 * 1000;
 }
 
-static void test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval(void **state)
+TEST_WITH(test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval, NULL, NULL)
 {
-    (void)state;
     for (unsigned may_write = 0; may_write < 2; may_write++) {
         access_node_open(&node, seed, erase_soon);
         access_node_connect(&node, &alice, "alice");
@@ -424,7 +413,7 @@ static void test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval(void *
     }
 }
 
-static void test_contract_needs_the_right_to_read_its_subject(void **state)
+TEST(test_contract_needs_the_right_to_read_its_subject)
 {
     static const char *const denied[][2] = {
         {"putQueue", "{'queue': 'pay', 'settings': {'schema-validation': 'payload'}}"},
@@ -435,7 +424,6 @@ static void test_contract_needs_the_right_to_read_its_subject(void **state)
         {"putPolicy",
          "{'policy': 'p', 'pattern': '.', 'settings': {'schema-validation': 'id', 'schema-subject': 'x'}}"},
     };
-    (void)state;
     allow_all(ACL_QUEUE);
     allow_all(ACL_EXCHANGE);
     allow_all(ACL_TOPIC);
@@ -460,9 +448,8 @@ static bool rejection_names_field(const char *queue)
     return is_named;
 }
 
-static void test_contract_from_a_policy_does_not_describe_a_foreign_schema(void **state)
+TEST(test_contract_from_a_policy_does_not_describe_a_foreign_schema)
 {
-    (void)state;
     allow_all(ACL_QUEUE);
     MUST(&node.admin, "registerSchema",
          "{'subject': 'pay-value', 'format': 'JSON', 'schema': '{\\'required\\': [\\'bonus\\']}'}");
@@ -477,11 +464,10 @@ static void test_contract_from_a_policy_does_not_describe_a_foreign_schema(void 
 
 /* ---- content ---- */
 
-static void test_removal_by_content_needs_the_right_to_read(void **state)
+TEST(test_removal_by_content_needs_the_right_to_read)
 {
     static const char *const conditions[][2] = {
         {"filter", "body.pin = 37"}, {"dead_from", "x"}, {"reason", "expired"}, {"message_id", "m"}};
-    (void)state;
     MUST(&node.admin, "putQueue", "{'queue': 'q'}");
     MUST(&node.admin, "createTopic", "{'name': 't', 'partitions': 1, 'settings': {'subjects': 's.*'}}");
     access_node_add_rule(&node, alice_may(ACL_DELETE, ACL_QUEUE, "q"));
@@ -499,10 +485,9 @@ static void test_removal_by_content_needs_the_right_to_read(void **state)
     }
 }
 
-static void test_texts_of_a_redrive_are_shown_only_to_readers(void **state)
+TEST(test_texts_of_a_redrive_are_shown_only_to_readers)
 {
     static const char *const operations[] = {"listRedrives", "getQueue"};
-    (void)state;
     MUST(&node.admin, "registerSchema",
          "{'subject': 'strict-value', 'format': 'JSON', 'schema': '{\\'additionalProperties\\': false}'}");
     MUST(&node.admin, "putQueue", "{'queue': 'strict', 'settings': {'schema-validation': 'payload'}}");
@@ -519,28 +504,8 @@ static void test_texts_of_a_redrive_are_shown_only_to_readers(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_command_that_stores_bytes_has_a_way),
-        cmocka_unit_test(test_every_way_to_store_a_definition_takes_the_share),
-        TEST(test_rejected_user_who_holds_little_is_not_named),
-        TEST(test_dead_letter_queue_takes_the_share_of_its_source),
-        TEST(test_tenants_leave_room_for_an_operator_policy),
-        TEST(test_policy_does_not_hide_a_queue_from_those_who_administer_it),
-        TEST(test_policy_of_a_queue_does_not_veto_an_administrator),
-        TEST(test_export_that_omits_something_fails),
-        TEST(test_sources_of_a_policy_are_charged_and_paced),
-        TEST(test_internal_queues_of_every_virtual_host_are_closed),
-        TEST(test_setting_that_names_an_object_needs_a_right_on_it),
-        cmocka_unit_test(test_hold_of_a_mere_reader_delays_an_erasure_for_one_interval),
-        TEST(test_contract_needs_the_right_to_read_its_subject),
-        TEST(test_contract_from_a_policy_does_not_describe_a_foreign_schema),
-        TEST(test_removal_by_content_needs_the_right_to_read),
-        TEST(test_texts_of_a_redrive_are_shown_only_to_readers),
-    };
     seed = unit_seed();
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -6,11 +6,9 @@
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MIB = 1 << 20, USER_BYTES = 2 * MIB, CLIENTS = 12, GROUPS = 600 };
 
@@ -22,24 +20,23 @@ static void adjust(struct node_config *config)
     config->clients_bytes = 2 * MIB;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, unit_seed(), adjust);
     limit_override(node.cluster.env, LIMIT_USER_BYTES, USER_BYTES);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     access_node_close(&node);
     return 0;
 }
 
-static void test_pools_of_bytes_share_one_budget(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_pools_of_bytes_share_one_budget)
 {
-    (void)state;
     const struct session alice = access_node_session(&node, "alice", "10.0.0.7:1");
     const struct session bob = access_node_session(&node, "bob", "10.0.0.7:1");
     struct fair_hold holds[5] = {0};
@@ -55,9 +52,8 @@ static void test_pools_of_bytes_share_one_budget(void **state)
         fair_hold_close(&holds[i]);
 }
 
-static void test_user_who_waits_for_the_budget_is_named(void **state)
+TEST(test_user_who_waits_for_the_budget_is_named)
 {
-    (void)state;
     const struct session alice = access_node_session(&node, "alice", "10.0.0.7:1");
     const char *users[LIMIT_NAMED_USERS];
     struct fair_hold hold = {0};
@@ -68,9 +64,8 @@ static void test_user_who_waits_for_the_budget_is_named(void **state)
     fair_hold_close(&hold);
 }
 
-static void test_connections_beyond_the_budget_are_rejected(void **state)
+TEST(test_connections_beyond_the_budget_are_rejected)
 {
-    (void)state;
     struct client first, second, bob;
     limit_override(node.cluster.env, LIMIT_USER_BYTES, 1024);
     access_node_connect(&node, &first, "alice");
@@ -103,9 +98,8 @@ static void flood(void)
     assert_in_range(node.cluster.nodes[0]->server.output_pool.used, MIB / 2, 2 * USER_BYTES);
 }
 
-static void test_stopped_user_gets_every_response_once_it_reads(void **state)
+TEST(test_stopped_user_gets_every_response_once_it_reads)
 {
-    (void)state;
     flood();
     for (struct kafka_client *c = clients; c < clients + CLIENTS; c++)
         env_stream_read_resume(c->wire.stream);
@@ -116,9 +110,8 @@ static void test_stopped_user_gets_every_response_once_it_reads(void **state)
         kafka_client_close(c);
 }
 
-static void test_stop_ends_by_closing_only_stalled_connections(void **state)
+TEST(test_stop_ends_by_closing_only_stalled_connections)
 {
-    (void)state;
     struct client idle;
     access_node_connect(&node, &idle, "alice");
     flood();
@@ -129,9 +122,8 @@ static void test_stop_ends_by_closing_only_stalled_connections(void **state)
         kafka_client_close(c);
 }
 
-static void test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted(void **state)
+TEST(test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted)
 {
-    (void)state;
     struct client alice;
     uint8_t id[16];
     create_topic(&node.admin, "t", 8, 1, id);
@@ -149,9 +141,8 @@ static void test_attached_queues_beyond_the_budget_are_rejected_until_one_is_del
     client_close(&alice);
 }
 
-static void test_partitions_are_rejected_if_attached_queues_would_exceed_the_budget(void **state)
+TEST(test_partitions_are_rejected_if_attached_queues_would_exceed_the_budget)
 {
-    (void)state;
     struct client alice;
     uint8_t id[16];
     create_topic(&node.admin, "t", 1, 1, id);
@@ -170,9 +161,8 @@ static void test_partitions_are_rejected_if_attached_queues_would_exceed_the_bud
     client_close(&alice);
 }
 
-static void test_large_batch_waits_until_the_previous_one_is_sent(void **state)
+TEST(test_large_batch_waits_until_the_previous_one_is_sent)
 {
-    (void)state;
     enum { RECORDS = 60000 };
     static const char prefix[] = "0123456789012345678901234567890123456789";
     struct client stalled;
@@ -209,9 +199,8 @@ static unsigned writes_of_last_connection(void)
     return writes;
 }
 
-static void test_small_responses_to_a_blocked_stream_share_their_writes(void **state)
+TEST(test_small_responses_to_a_blocked_stream_share_their_writes)
 {
-    (void)state;
     enum { BLOCKING_PINGS = 20000, PINGS = 200 };
     const Flotilla__PingRequest ping = FLOTILLA__PING_REQUEST__INIT;
     struct client alice;
@@ -231,22 +220,4 @@ static void test_small_responses_to_a_blocked_stream_share_their_writes(void **s
     run_loop_for(node.cluster.env, 100);
     received_free(client_wait(&alice, alice.correlation));
     client_close(&alice);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_pools_of_bytes_share_one_budget),
-        TEST(test_user_who_waits_for_the_budget_is_named),
-        TEST(test_connections_beyond_the_budget_are_rejected),
-        TEST(test_stopped_user_gets_every_response_once_it_reads),
-        TEST(test_stop_ends_by_closing_only_stalled_connections),
-        TEST(test_large_batch_waits_until_the_previous_one_is_sent),
-        TEST(test_small_responses_to_a_blocked_stream_share_their_writes),
-        TEST(test_partitions_are_rejected_if_attached_queues_would_exceed_the_budget),
-        TEST(test_attached_queues_beyond_the_budget_are_rejected_until_one_is_deleted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

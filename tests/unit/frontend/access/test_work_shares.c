@@ -73,9 +73,8 @@ static bool ids_of_many_queues_are_limited_together(void)
     return store_ids(&visitors[0], "b", 2500) < 2000 && store_ids(&visitors[1], "c", 1400) == 1400;
 }
 
-static void test_user_cannot_take_all_consumers_of_a_queue_or_ids(void **state)
+TEST(test_user_cannot_take_all_consumers_of_a_queue_or_ids)
 {
-    (void)state;
     assert_shared(LIMIT_QUEUE_CONSUMERS, consumers_of_a_queue_leave_room);
     assert_shared(LIMIT_IDS_IN_MEMORY, ids_of_many_queues_are_limited_together);
 }
@@ -327,7 +326,7 @@ static bool held_share_stops_only_its_user(void)
     return holds;
 }
 
-static void test_user_at_its_share_of_work_stops_alone(void **state)
+LONG_TEST(test_user_at_its_share_of_work_stops_alone)
 {
     static const struct work cases[] = {
         {LIMIT_PRODUCE_BYTES, publish, false},
@@ -347,7 +346,6 @@ static void test_user_at_its_share_of_work_stops_alone(void **state)
         {LIMIT_REPORTED_CONDITIONS, make_dead_letter, true},
         {LIMIT_HISTORY_REPORT_BYTES, make_dead_letter, true},
     };
-    (void)state;
     for (work = cases; work < cases + sizeof(cases) / sizeof(cases[0]); work++)
         assert_shared(work->limit, held_share_stops_only_its_user);
     assert_shared(LIMIT_REPLY_BYTES, replies_leave_room);
@@ -381,9 +379,8 @@ static bool ranges_count_for_their_owner(void)
     return holds;
 }
 
-static void test_user_with_many_ranges_stops_alone(void **state)
+TEST(test_user_with_many_ranges_stops_alone)
 {
-    (void)state;
     range_limit = LIMIT_OPEN_RANGES;
     assert_shared(LIMIT_OPEN_RANGES, ranges_count_for_their_owner);
     range_limit = LIMIT_PARTITION_RANGES;
@@ -397,10 +394,9 @@ static void check_retention_often(struct node_config *config)
     config->retention_check_ms = 100;
 }
 
-static void test_hold_yields_to_a_later_quota_unless_its_user_may_write(void **state)
+TEST(test_hold_yields_to_a_later_quota_unless_its_user_may_write)
 {
     enum { BATCHES = 60, RECORDS = 1000 };
-    (void)state;
     for (unsigned may_write = 0; may_write < 2; may_write++) {
         access_node_open(&node, seed, check_retention_often);
         prepare_queues(LIMIT_QUEUES, 0);
@@ -432,14 +428,6 @@ static void test_hold_yields_to_a_later_quota_unless_its_user_may_write(void **s
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_user_with_many_ranges_stops_alone),
-        cmocka_unit_test(test_user_cannot_take_all_consumers_of_a_queue_or_ids),
-        cmocka_unit_test(test_hold_yields_to_a_later_quota_unless_its_user_may_write),
-    };
-    const struct CMUnitTest long_tests[] = {cmocka_unit_test(test_user_at_its_share_of_work_stops_alone)};
     seed = unit_seed();
-    if (argc > 1 && strcmp(argv[1], "--long") == 0)
-        return cmocka_run_group_tests(long_tests, NULL, NULL);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -7,12 +7,10 @@
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/registry_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define WEBHOOK_URL "http://hooks.test/"
 

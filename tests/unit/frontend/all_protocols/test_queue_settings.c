@@ -241,18 +241,16 @@ static void test_setting_is_rejected_or_obeyed(void **state)
         fail_msg("no queue has obeyed %s", setting);
 }
 
-static int report_interruption(void **state)
+static int report_interruption(void **)
 {
-    (void)state;
     if (current[0] != '\0')
         print_message("the failure occurred with %s\n", current);
     current[0] = '\0';
     return 0;
 }
 
-static void test_every_setting_has_a_probe(void **state)
+TEST(test_every_setting_has_a_probe)
 {
-    (void)state;
     const struct queue_setting_key *key;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         const struct probe *p = probes;
@@ -263,9 +261,8 @@ static void test_every_setting_has_a_probe(void **state)
     }
 }
 
-static void test_every_protocol_has_a_creator(void **state)
+TEST(test_every_protocol_has_a_creator)
 {
-    (void)state;
     scene_open(creators);
     const struct protocol_list *protocols = scene.cluster.configs[0].protocols;
     for (size_t i = 0; i < protocols->count; i++) {
@@ -280,17 +277,14 @@ static void test_every_protocol_has_a_creator(void **state)
 
 int main(int argc, char **argv)
 {
-    struct CMUnitTest tests[QUEUE_SETTINGS_MAX] = {cmocka_unit_test(test_every_setting_has_a_probe),
-                                                   cmocka_unit_test(test_every_protocol_has_a_creator)};
-    size_t count = 2;
     runs_all = argc > 1 && is(argv[1], "--long");
     only_setting = argc > 2 && !is(argv[2], "all") ? argv[2] : NULL;
     only_creator = !runs_all ? "classic" : argc > 3 ? argv[3] : NULL;
     const struct queue_setting_key *key;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++)
         if (only_setting == NULL || is(only_setting, key->name))
-            tests[count++] = (struct CMUnitTest){key->name, test_setting_is_rejected_or_obeyed,
-                                                 .teardown_func = report_interruption,
-                                                 .initial_state = (void *)(uintptr_t)key->name};
-    return _cmocka_run_group_tests("queue settings", tests, count, NULL, NULL);
+            test_add((struct CMUnitTest){key->name, test_setting_is_rejected_or_obeyed,
+                                         .teardown_func = report_interruption,
+                                         .initial_state = (void *)(uintptr_t)key->name});
+    return test_main(runs_all ? 1 : argc, argv);
 }

@@ -137,10 +137,9 @@ static bool send_line(enum interface interface, const char *line)
     return senders[interface](name, line + size + (line[size] == ' '));
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
     static const struct creator administrator = {.keeps_users = true};
-    (void)state;
     scene_open(&administrator);
     scene.management.inspect = keep_response;
     kafka_client_open(&kafka, scene.cluster.env, node_port(scene.cluster.nodes[0], "kafka"));
@@ -148,15 +147,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     keep_response(NULL);
     kafka_client_close(&kafka);
     sqs_client_close(&sqs);
     scene_close();
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* ---- the table ---- */
 
@@ -196,9 +196,8 @@ static char *export_definitions(void)
     return documents;
 }
 
-static void test_declaration_reads_back_and_can_be_repeated(void **state)
+TEST(test_declaration_reads_back_and_can_be_repeated)
 {
-    (void)state;
     FOR_EACH_ROW(d)
     {
         if (!send_line(d->interface, d->declare))
@@ -217,9 +216,8 @@ static void test_declaration_reads_back_and_can_be_repeated(void **state)
 }
 
 /* This covers the protocols that can declare a queue, but not read it. */
-static void test_every_creator_can_repeat_its_declaration(void **state)
+TEST_WITH(test_every_creator_can_repeat_its_declaration, NULL, NULL)
 {
-    (void)state;
     for (const struct creator *c = creators; c->name != NULL; c++) {
         if (strcmp(c->name, "sns") == 0) /* It expects a request for confirmation, which comes only once. */
             continue;
@@ -270,10 +268,9 @@ static bool sounds_like_a_declaration(const char *name)
     return false;
 }
 
-static void test_every_declaring_request_has_a_row(void **state)
+TEST_WITH(test_every_declaring_request_has_a_row, NULL, NULL)
 {
     const struct api_operation *o;
-    (void)state;
     for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++)
         if (o->path != NULL && (strcmp(o->method, "PUT") == 0 || sounds_like_a_declaration(o->id)))
             assert_has_row(API, o->id);
@@ -289,9 +286,8 @@ static void test_every_declaring_request_has_a_row(void **state)
                 assert_has_row(*s == &sqs_service ? SQS : SNS, (*a)->name);
 }
 
-static void test_every_known_argument_has_a_row(void **state)
+TEST_WITH(test_every_known_argument_has_a_row, NULL, NULL)
 {
-    (void)state;
     for (size_t i = 0; amqp_queue_argument(i) != NULL; i++) {
         char quoted[64];
         bool is_covered = false;
@@ -305,9 +301,8 @@ static void test_every_known_argument_has_a_row(void **state)
 
 /* ---- hints and missing features ---- */
 
-static void test_hints_of_an_amqp_client_read_back_but_are_not_compared(void **state)
+TEST(test_hints_of_an_amqp_client_read_back_but_are_not_compared)
 {
-    (void)state;
     assert_true(create_with_amqp("x-queue-mode=lazy"));
     assert_true(create_with_amqp("x-queue-version=2"));
     assert_true(create_with_amqp(""));
@@ -316,9 +311,8 @@ static void test_hints_of_an_amqp_client_read_back_but_are_not_compared(void **s
                         "{'arguments':{'x-queue-type':'classic','x-queue-mode':'lazy'}}\n");
 }
 
-static void test_management_lists_of_missing_features_are_empty(void **state)
+TEST(test_management_lists_of_missing_features_are_empty)
 {
-    (void)state;
     assert_int_equal(registry_client_call(&scene.management, "PUT /api/vhosts/v {}"), 201);
     for (const struct api_operation *o = management_missing_feature_routes; o->id != NULL; o++) {
         char line[128] = "GET ", *out = line + strlen(line);
@@ -333,9 +327,8 @@ static void test_management_lists_of_missing_features_are_empty(void **state)
     assert_non_null(strstr(scene.management.body, "quota"));
 }
 
-static void test_other_questions_about_missing_features_get_an_answer(void **state)
+TEST(test_other_questions_about_missing_features_get_an_answer)
 {
-    (void)state;
     static const char *const answers[][2] = {
         {"GET /api/auth", "'oauth_enabled':false"},
         {"GET /api/version", AMQP_RABBITMQ_VERSION},
@@ -360,9 +353,8 @@ static void expect_http(const char *line, int status, const char *part)
         fail_msg("%s: expected %d with %s, got %s", line, status, part, scene.management.body);
 }
 
-static void test_users_and_permissions_are_empty_without_access_control(void **state)
+TEST_WITH(test_users_and_permissions_are_empty_without_access_control, NULL, NULL)
 {
-    (void)state;
     scene_open(&creators[0]);
     for (const struct api_operation *o = management_user_routes; o->id != NULL; o++) {
         char line[128] = "GET ", *out = line + strlen(line);
@@ -379,9 +371,8 @@ static void test_users_and_permissions_are_empty_without_access_control(void **s
 
 /* ---- what is declared has RabbitMQ's effect ---- */
 
-static void test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues(void **state)
+TEST(test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues)
 {
-    (void)state;
     assert_true(create_with_amqp("x-queue-type=quorum x-max-length=2 x-delivery-limit=5"));
     amqp_client_declare(&scene.amqp, "classic", "x-max-length=2");
     expect_http("PUT /api/policies/%2F/p {'pattern':'','definition':{'overflow':'reject-publish-dlx'}}", 201,
@@ -395,9 +386,8 @@ static void test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues(
     amqp_client_get(&scene.amqp, "classic", "0");
 }
 
-static void test_empty_alternate_exchange_is_none(void **state)
+TEST(test_empty_alternate_exchange_is_none)
 {
-    (void)state;
     assert_true(create_with_amqp(""));
     amqp_client_bind(&scene.amqp, "q", "amq.fanout", "");
     expect_http("PUT /api/exchanges/%2F/own {'type':'direct','arguments':{'alternate-exchange':''}}", 201,
@@ -420,9 +410,8 @@ static void bind_with(struct amqp_text arguments)
                                          .arguments = arguments));
 }
 
-static void test_binding_with_a_list_and_a_table_is_exported_and_imported(void **state)
+TEST(test_binding_with_a_list_and_a_table_is_exported_and_imported)
 {
-    (void)state;
     const struct amqp_text arguments = TEXT("\1aA\0\0\0\6S\0\0\0\1x\1tF\0\0\0\7\1aI\0\0\0\1");
     const char *const shown = "'arguments':{'a':['x'],'t':{'a':1}}";
     bind_with(arguments);
@@ -447,9 +436,8 @@ static void test_binding_with_a_list_and_a_table_is_exported_and_imported(void *
     }
 }
 
-static void test_binary_definition_fails_only_a_complete_export_of_its_vhost(void **state)
+TEST(test_binary_definition_fails_only_a_complete_export_of_its_vhost)
 {
-    (void)state;
     bind_with((struct amqp_text)TEXT("\1ax\0\0\0\2\0\xff"));
     expect_http("PUT /api/vhosts/other {}", 201, "");
     expect_http("GET /api/definitions/other", 200, "'bindings':[]");
@@ -458,9 +446,8 @@ static void test_binary_definition_fails_only_a_complete_export_of_its_vhost(voi
     expect_http("GET /api/definitions?partial=true", 200, "is omitted");
 }
 
-static void test_automatic_dead_letter_queue_rejects_what_would_not_read_back(void **state)
+TEST(test_automatic_dead_letter_queue_rejects_what_would_not_read_back)
 {
-    (void)state;
     static const char *const rejected[] = {"x-message-ttl=5", "x-queue-type=classic", "x-queue-mode=lazy",
                                            "x-queue-type=quorum x-delivery-limit=-1"};
     assert_true(create_with_amqp("x-queue-type=quorum"));
@@ -483,26 +470,4 @@ static void test_automatic_dead_letter_queue_rejects_what_would_not_read_back(vo
                                                 .arguments = amqp_client_table(&scene.amqp, rejected[i]))),
             406);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_declaration_reads_back_and_can_be_repeated),
-        cmocka_unit_test(test_every_creator_can_repeat_its_declaration),
-        cmocka_unit_test(test_every_declaring_request_has_a_row),
-        cmocka_unit_test(test_every_known_argument_has_a_row),
-        TEST(test_hints_of_an_amqp_client_read_back_but_are_not_compared),
-        TEST(test_management_lists_of_missing_features_are_empty),
-        TEST(test_other_questions_about_missing_features_get_an_answer),
-        cmocka_unit_test(test_users_and_permissions_are_empty_without_access_control),
-        TEST(test_policy_with_reject_publish_dlx_drops_the_head_of_quorum_queues),
-        TEST(test_empty_alternate_exchange_is_none),
-        TEST(test_binding_with_a_list_and_a_table_is_exported_and_imported),
-        TEST(test_binary_definition_fails_only_a_complete_export_of_its_vhost),
-        TEST(test_automatic_dead_letter_queue_rejects_what_would_not_read_back),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -215,12 +215,10 @@ static void test_no_count_includes_a_skip(void **state)
     assert_true(huge_positions > 0);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    struct CMUnitTest tests[CREATORS_MAX];
-    size_t count = 0;
-    for (const struct creator *c = creators; c->name != NULL && count < CREATORS_MAX; c++)
-        tests[count++] = (struct CMUnitTest){c->name, test_no_count_includes_a_skip,
-                                             .initial_state = (void *)(uintptr_t)c};
-    return _cmocka_run_group_tests("skipped_offsets", tests, count, NULL, NULL);
+    for (const struct creator *c = creators; c->name != NULL; c++)
+        test_add((struct CMUnitTest){c->name, test_no_count_includes_a_skip,
+                                     .initial_state = (void *)(uintptr_t)c});
+    return test_main(argc, argv);
 }

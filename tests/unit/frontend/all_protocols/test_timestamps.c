@@ -76,9 +76,8 @@ static bool read_scene(const struct api_operation *o)
     return call(o->id, "{%s}", arguments + (*arguments != '\0'));
 }
 
-static void test_no_operation_shows_cluster_time(void **state)
+TEST(test_no_operation_shows_cluster_time)
 {
-    (void)state;
     scene_open(creators);
     sim_host_step_wall_clock(scene.cluster.hosts[0], SLEEP_MS);
     pass_ms(NOTICE_MS);
@@ -101,9 +100,8 @@ static void test_no_operation_shows_cluster_time(void **state)
     scene_close();
 }
 
-static void test_history_continues_after_the_last_shown_sample(void **state)
+TEST(test_history_continues_after_the_last_shown_sample)
 {
-    (void)state;
     open_after_step(creators, SLEEP_MS);
     pass_ms(40000);
     require("getHistory", "{}");
@@ -121,9 +119,8 @@ static void test_history_continues_after_the_last_shown_sample(void **state)
     scene_close();
 }
 
-static void test_node_that_slept_has_no_clock_problem(void **state)
+TEST(test_node_that_slept_has_no_clock_problem)
 {
-    (void)state;
     open_after_step(creators, SLEEP_MS);
     pass_ms(20000);
     require("listAlerts", "{}");
@@ -132,9 +129,8 @@ static void test_node_that_slept_has_no_clock_problem(void **state)
     scene_close();
 }
 
-static void test_alert_and_its_event_have_wall_times(void **state)
+TEST(test_alert_and_its_event_have_wall_times)
 {
-    (void)state;
     scene_open(creators);
     assert_true(create_with_api("'dead-letter':'queue'"));
     require("putQueue", "{'queue':'watch','settings':{'topic':'" EVENTS_TOPIC "'}}");
@@ -162,17 +158,10 @@ static void test_alert_and_its_event_have_wall_times(void **state)
     scene_close();
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    struct CMUnitTest tests[4 + CREATORS_MAX] = {
-        cmocka_unit_test(test_no_operation_shows_cluster_time),
-        cmocka_unit_test(test_history_continues_after_the_last_shown_sample),
-        cmocka_unit_test(test_node_that_slept_has_no_clock_problem),
-        cmocka_unit_test(test_alert_and_its_event_have_wall_times),
-    };
-    size_t count = 4;
-    for (const struct creator *c = creators; c->name != NULL && count < 4 + CREATORS_MAX; c++)
-        tests[count++] = (struct CMUnitTest){c->name, test_delivery_follows_wall_time,
-                                             .initial_state = (void *)(uintptr_t)c};
-    return _cmocka_run_group_tests("timestamps", tests, count, NULL, NULL);
+    for (const struct creator *c = creators; c->name != NULL; c++)
+        test_add((struct CMUnitTest){c->name, test_delivery_follows_wall_time,
+                                     .initial_state = (void *)(uintptr_t)c});
+    return test_main(argc, argv);
 }

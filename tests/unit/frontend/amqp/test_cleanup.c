@@ -1,9 +1,10 @@
 /* Tests clients that repeat their declarations while the cluster cleans up after their former connection. The
  * first connection is to node 1, and the client comes back at node 2. */
 #include "node/app/node_internal.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/amqp_client.h"
+
+#include "tests/runner/c_test.h"
 
 #define Q .queue = TEXT("q")
 #define X .exchange = TEXT("x")
@@ -107,33 +108,28 @@ static void freeze_node(void)
     sim_host_freeze(cluster.hosts[0]);
 }
 
-static void test_declarations_after_lost_connection_last(void **state)
+TEST(test_declarations_after_lost_connection_last)
 {
-    (void)state;
     check_recovery(close_socket);
 }
 
-static void test_declarations_after_crash_last(void **state)
+TEST(test_declarations_after_crash_last)
 {
-    (void)state;
     check_recovery(kill_node);
 }
 
-static void test_declarations_after_stop_last(void **state)
+TEST(test_declarations_after_stop_last)
 {
-    (void)state;
     check_recovery(stop_node);
 }
 
-static void test_declarations_during_stall_last(void **state)
+TEST(test_declarations_during_stall_last)
 {
-    (void)state;
     check_recovery(freeze_node);
 }
 
-static void test_declarations_after_cancel_give_a_new_queue(void **state)
+TEST(test_declarations_after_cancel_give_a_new_queue)
 {
-    (void)state;
     for (unsigned kind = 0; kind < 2; kind++) {
         start(kind_of_queue(kind));
         for (unsigned i = 0; i < 10; i++) {
@@ -147,9 +143,8 @@ static void test_declarations_after_cancel_give_a_new_queue(void **state)
     }
 }
 
-static void test_cancel_deletes_what_a_publisher_has_declared_before(void **state)
+TEST(test_cancel_deletes_what_a_publisher_has_declared_before)
 {
-    (void)state;
     start(kind_of_queue(1));
     declare(&second);
     amqp_client_call(&first, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("tag")));
@@ -160,9 +155,8 @@ static void test_cancel_deletes_what_a_publisher_has_declared_before(void **stat
 }
 
 /* The cancellation waits for the queue's next leader, so the declaration overtakes it. */
-static void test_exchange_declared_after_a_delayed_cancel_lasts(void **state)
+TEST(test_exchange_declared_after_a_delayed_cancel_lasts)
 {
-    (void)state;
     for (unsigned recreations = 0; recreations < LOCAL_NODES_MAX; recreations++) {
         start(kind_of_queue(1));
         for (unsigned i = 0; i < recreations; i++) { /* Each time, the queue gets another leader. */
@@ -182,9 +176,8 @@ static void test_exchange_declared_after_a_delayed_cancel_lasts(void **state)
     }
 }
 
-static void test_declaration_by_the_consumer_does_not_delay_cleanup(void **state)
+TEST(test_declaration_by_the_consumer_does_not_delay_cleanup)
 {
-    (void)state;
     start(kind_of_queue(1));
     declare(&first);
     close_socket();
@@ -193,9 +186,8 @@ static void test_declaration_by_the_consumer_does_not_delay_cleanup(void **state
     stop();
 }
 
-static void test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue(void **state)
+TEST(test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue)
 {
-    (void)state;
     start(METHOD(QUEUE_DECLARE, Q, .auto_delete = true, .durable = true,
                  .arguments = TEXT("\15x-message-ttlb\0\26x-dead-letter-exchangeS\0\0\0\12amq.fanout")));
     amqp_client_declare(&second, "dead", "");
@@ -209,9 +201,8 @@ static void test_last_consumer_returns_no_expired_message_to_an_auto_delete_queu
     stop();
 }
 
-static void test_last_consumer_returns_no_overflow_to_an_auto_delete_queue(void **state)
+TEST(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue)
 {
-    (void)state;
     for (int kills = 0; kills < 2; kills++) {
         start(METHOD(QUEUE_DECLARE, Q, .auto_delete = true, .durable = true,
                      .arguments = TEXT("\14x-max-lengthb\1\26x-dead-letter-exchangeS\0\0\0\12amq.fanout")));
@@ -235,9 +226,8 @@ static void test_last_consumer_returns_no_overflow_to_an_auto_delete_queue(void 
     }
 }
 
-static void test_rejected_declaration_does_not_delay_cleanup(void **state)
+TEST(test_rejected_declaration_does_not_delay_cleanup)
 {
-    (void)state;
     start(kind_of_queue(1));
     assert_int_equal(amqp_client_try(&second, METHOD(QUEUE_DECLARE, Q, .durable = true)), 406);
     close_socket();
@@ -246,9 +236,8 @@ static void test_rejected_declaration_does_not_delay_cleanup(void **state)
     stop();
 }
 
-static void test_exclusive_queue_of_live_connection_stays_locked(void **state)
+TEST(test_exclusive_queue_of_live_connection_stays_locked)
 {
-    (void)state;
     start(kind_of_queue(2));
     assert_int_equal(amqp_client_try(&second, &declaration), 405);
     check_works_after_cleanup(&first);
@@ -258,9 +247,8 @@ static void test_exclusive_queue_of_live_connection_stays_locked(void **state)
     stop();
 }
 
-static void test_stall_that_deletes_exclusive_queue_closes_its_connection(void **state)
+TEST(test_stall_that_deletes_exclusive_queue_closes_its_connection)
 {
-    (void)state;
     start(kind_of_queue(2));
     freeze_node();
     run_loop_for(client_env, CLEANUP_MS);
@@ -268,24 +256,4 @@ static void test_stall_that_deletes_exclusive_queue_closes_its_connection(void *
     int code = amqp_client_result(&first);
     assert_int_equal(code != 0 ? code : amqp_client_result(&first), 320); /* basic.cancel may come first. */
     stop();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_declarations_after_lost_connection_last),
-        cmocka_unit_test(test_declarations_after_crash_last),
-        cmocka_unit_test(test_declarations_after_stop_last),
-        cmocka_unit_test(test_declarations_during_stall_last),
-        cmocka_unit_test(test_declarations_after_cancel_give_a_new_queue),
-        cmocka_unit_test(test_cancel_deletes_what_a_publisher_has_declared_before),
-        cmocka_unit_test(test_exchange_declared_after_a_delayed_cancel_lasts),
-        cmocka_unit_test(test_declaration_by_the_consumer_does_not_delay_cleanup),
-        cmocka_unit_test(test_last_consumer_returns_no_expired_message_to_an_auto_delete_queue),
-        cmocka_unit_test(test_last_consumer_returns_no_overflow_to_an_auto_delete_queue),
-        cmocka_unit_test(test_rejected_declaration_does_not_delay_cleanup),
-        cmocka_unit_test(test_exclusive_queue_of_live_connection_stays_locked),
-        cmocka_unit_test(test_stall_that_deletes_exclusive_queue_closes_its_connection),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,29 +4,27 @@
 #include "node/frontend/amqp/amqp_connection.h"
 #include "node/partition/internal.h"
 #include "tests/unit/support/protocols/amqp_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct amqp_node node;
 static struct amqp_client *const c = &node.client, *const other = &node.other;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     amqp_node_open(&node, 1, NULL);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     amqp_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void expect_error(int code, enum amqp_method_kind cause, const char *text)
 {
@@ -49,9 +47,8 @@ static void expect_error(int code, enum amqp_method_kind cause, const char *text
 #define Q     .queue = TEXT("q")
 #define SIXTY "012345678901234567890123456789012345678901234567890123456789"
 
-static void test_invalid_method_gets_documented_error(void **state)
+TEST(test_invalid_method_gets_documented_error)
 {
-    (void)state;
     const struct {
         const struct amqp_method *method;
         const char *arguments;
@@ -126,9 +123,8 @@ static void test_invalid_method_gets_documented_error(void **state)
     assert_int_equal(amqp_client_count(other, "q"), 1);
 }
 
-static void test_invalid_message_closes_channel_and_later_ones_are_discarded(void **state)
+TEST(test_invalid_message_closes_channel_and_later_ones_are_discarded)
 {
-    (void)state;
     const struct {
         const char *exchange;
         struct amqp_content content;
@@ -160,9 +156,8 @@ static void test_invalid_message_closes_channel_and_later_ones_are_discarded(voi
     expect_error(406, AMQP_BASIC_PUBLISH, "larger than max size");
 }
 
-static void test_connection_cannot_both_publish_and_consume_with_no_local(void **state)
+TEST(test_connection_cannot_both_publish_and_consume_with_no_local)
 {
-    (void)state;
     const struct amqp_method *consume = METHOD(BASIC_CONSUME, Q, .no_local = true, .no_ack = true);
     amqp_client_publish(other, "", "q", "remote");
     assert_int_equal(amqp_client_try(other, consume), 406);
@@ -179,9 +174,8 @@ static void test_connection_cannot_both_publish_and_consume_with_no_local(void *
     amqp_client_delivery(c, "own");
 }
 
-static void test_method_in_wrong_state_gets_documented_error(void **state)
+TEST(test_method_in_wrong_state_gets_documented_error)
 {
-    (void)state;
     amqp_client_call(c, METHOD(TX_SELECT));
     amqp_client_send(c, METHOD(CONFIRM_SELECT));
     expect_error(406, AMQP_CONFIRM_SELECT, "from tx to confirm");
@@ -199,9 +193,8 @@ static void test_method_in_wrong_state_gets_documented_error(void **state)
     expect_error(504, AMQP_NO_METHOD, "channel_max");
 }
 
-static void test_bad_frame_closes_only_its_connection(void **state)
+TEST(test_bad_frame_closes_only_its_connection)
 {
-    (void)state;
     amqp_client_send_bytes(c, "\x08\0\0\0\0\0\0\xFF", 8);
     expect_error(501, AMQP_NO_METHOD, "not a frame");
     amqp_client_send_bytes(c, "\x09\0\0\0\0\0\0\xCE", 8);
@@ -226,9 +219,8 @@ static void test_bad_frame_closes_only_its_connection(void **state)
     assert_int_equal(amqp_client_count(other, "q"), 0);
 }
 
-static void test_error_is_reported_although_client_closes_channel_first(void **state)
+TEST(test_error_is_reported_although_client_closes_channel_first)
 {
-    (void)state;
     amqp_client_publish(c, "no", "", "m");
     amqp_client_send(c, METHOD(CHANNEL_CLOSE));
     assert_int_equal(amqp_client_expect(c, AMQP_CHANNEL_CLOSE)->code, 404);
@@ -245,9 +237,8 @@ static void connect_again(void)
     amqp_client_connect(c, node.cluster.env, amqp_node_port(&node), NULL);
 }
 
-static void test_other_protocol_header_gets_ours(void **state)
+TEST(test_other_protocol_header_gets_ours)
 {
-    (void)state;
     const char *const headers[] = {"AMQP\2\1\0\0", "GET / HT"};
     for (size_t i = 0; i < 2; i++) {
         connect_again();
@@ -258,9 +249,8 @@ static void test_other_protocol_header_gets_ours(void **state)
     }
 }
 
-static void test_handshake_with_invalid_choice_is_rejected(void **state)
+TEST(test_handshake_with_invalid_choice_is_rejected)
 {
-    (void)state;
     const struct {
         struct amqp_client_options options;
         int code;
@@ -278,9 +268,8 @@ static void test_handshake_with_invalid_choice_is_rejected(void **state)
     wire_wait_end(&c->wire);
 }
 
-static void test_heartbeats_count_any_byte_and_end_silent_connection(void **state)
+TEST(test_heartbeats_count_any_byte_and_end_silent_connection)
 {
-    (void)state;
     static const char heartbeat[] = "\x08\0\0\0\0\0\0\xCE";
     amqp_node_reconnect(&node, c, &(struct amqp_client_options){.heartbeat_s = 2});
     for (size_t i = 0; i < AMQP_FRAME_OVERHEAD; i++) {
@@ -294,9 +283,8 @@ static void test_heartbeats_count_any_byte_and_end_silent_connection(void **stat
     assert_false(other->wire.ended);
 }
 
-static void test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_tolerance(void **state)
+TEST(test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_tolerance)
 {
-    (void)state;
     static const char pika[] = "Pika Python Client Library";
     const struct {
         const char *product, *version;
@@ -321,9 +309,8 @@ static void test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_toleran
     }
 }
 
-static void test_planned_stop_confirms_publishes_and_sends_320(void **state)
+TEST(test_planned_stop_confirms_publishes_and_sends_320)
 {
-    (void)state;
     amqp_client_call(c, METHOD(CONFIRM_SELECT));
     sim_disk_latency(node.cluster.hosts[0], 50000000, 50000000);
     amqp_client_publish(c, "", "q", "m");
@@ -336,9 +323,8 @@ static void test_planned_stop_confirms_publishes_and_sends_320(void **state)
 
 /* ---- limits ---- */
 
-static void test_transaction_above_limit_closes_connection(void **state)
+TEST(test_transaction_above_limit_closes_connection)
 {
-    (void)state;
     enum { SIZE = 1024 * 1024 };
     char *body = calloc(1, SIZE);
     amqp_client_call(c, METHOD(TX_SELECT));
@@ -350,9 +336,8 @@ static void test_transaction_above_limit_closes_connection(void **state)
     assert_int_equal(amqp_client_count(other, "q"), 0);
 }
 
-static void test_consumers_above_limit_close_connection(void **state)
+TEST(test_consumers_above_limit_close_connection)
 {
-    (void)state;
     enum { QUEUES = 16 };
     char name[16];
     for (unsigned i = 0; i <= limit_value(NULL, LIMIT_AMQP_CONSUMERS); i++) {
@@ -364,9 +349,8 @@ static void test_consumers_above_limit_close_connection(void **state)
     expect_error(530, AMQP_BASIC_CONSUME, "amqp_consumers is reached (4096");
 }
 
-static void test_client_that_does_not_read_holds_few_messages(void **state)
+TEST(test_client_that_does_not_read_holds_few_messages)
 {
-    (void)state;
     enum { SIZE = 256 * 1024, COUNT = 100 };
     char *body = calloc(1, SIZE);
     amqp_client_call(c, METHOD(BASIC_CONSUME, Q, .no_ack = true));
@@ -393,9 +377,8 @@ static void fill_queue(unsigned count, size_t size)
     free(body);
 }
 
-static void test_unread_large_delivery_stops_neither_publishes_nor_heartbeats(void **state)
+TEST(test_unread_large_delivery_stops_neither_publishes_nor_heartbeats)
 {
-    (void)state;
     amqp_client_declare(other, "results", "");
     fill_queue(1, MESSAGE_BODY_MAX);
     amqp_node_reconnect(&node, c, &(struct amqp_client_options){.heartbeat_s = 2});
@@ -409,9 +392,8 @@ static void test_unread_large_delivery_stops_neither_publishes_nor_heartbeats(vo
     assert_int_equal(amqp_client_count(other, "q"), 1);
 }
 
-static void test_deliveries_in_the_output_of_a_closed_connection_are_not_redelivered(void **state)
+TEST(test_deliveries_in_the_output_of_a_closed_connection_are_not_redelivered)
 {
-    (void)state;
     enum { COUNT = 64 };
     fill_queue(COUNT, 64 * 1024);
     env_stream_read_stop(c->wire.stream);
@@ -441,9 +423,8 @@ static void request_without_reading(const struct amqp_method *m)
     run_loop_for(node.cluster.env, 5000);
 }
 
-static void test_gets_of_client_that_does_not_read_wait_for_output(void **state)
+TEST(test_gets_of_client_that_does_not_read_wait_for_output)
 {
-    (void)state;
     request_without_reading(METHOD(BASIC_GET, Q));
     assert_in_range(local_nodes_metric(&node.cluster, 0, "flotilla_amqp_deliveries_total"), 1, READERS / 2);
     env_stream_read_resume(c->wire.stream);
@@ -451,9 +432,8 @@ static void test_gets_of_client_that_does_not_read_wait_for_output(void **state)
         amqp_client_expect(c, AMQP_BASIC_GET_OK);
 }
 
-static void test_consumers_of_client_that_does_not_read_stay_within_node_memory(void **state)
+TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory)
 {
-    (void)state;
     request_without_reading(METHOD(BASIC_CONSUME, Q, .no_wait = true));
     assert_in_range(local_nodes_metric(&node.cluster, 0, "flotilla_queue_buffered_bytes"), 1,
                     64 * 1024 * 1024);
@@ -476,9 +456,8 @@ static void fill_disk_with_confirms(void)
     free(body);
 }
 
-static void test_full_disk_is_reported_although_confirms_were_selected_late(void **state)
+TEST(test_full_disk_is_reported_although_confirms_were_selected_late)
 {
-    (void)state;
     amqp_node_reconnect(&node, c, &(struct amqp_client_options){.lacks_capabilities = true});
     amqp_client_publish(c, "", "q", "early");
     fill_disk_with_confirms();
@@ -486,9 +465,8 @@ static void test_full_disk_is_reported_although_confirms_were_selected_late(void
     amqp_client_get(other, "q", "early");
 }
 
-static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
+TEST(test_full_disk_blocks_publisher_but_not_other_channels)
 {
-    (void)state;
     fill_disk_with_confirms();
     assert_int_equal(c->method.kind, AMQP_CONNECTION_BLOCKED);
     amqp_client_send(c, METHOD(BASIC_QOS)); /* It waits for the publish. */
@@ -516,9 +494,8 @@ static void publish_with_rejection(int status)
     amqp_client_publish(c, "", "q", "m");
 }
 
-static void test_failure_without_confirms_is_reported_unless_queue_is_full(void **state)
+TEST(test_failure_without_confirms_is_reported_unless_queue_is_full)
 {
-    (void)state;
     amqp_client_declare(c, "full", "x-max-length=0 x-overflow=reject-publish");
     amqp_client_publish(c, "", "full", "m");
     assert_int_equal(amqp_client_count(c, "full"), 0);
@@ -528,9 +505,8 @@ static void test_failure_without_confirms_is_reported_unless_queue_is_full(void 
     expect_error(AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH, "the reason");
 }
 
-static void test_message_behind_open_transaction_gets_nack(void **state)
+TEST(test_message_behind_open_transaction_gets_nack)
 {
-    (void)state;
     amqp_client_call(c, METHOD(CONFIRM_SELECT));
     publish_with_rejection(ERR_INVALID_TRANSACTION_STATE);
     assert_int_equal(amqp_client_expect(c, AMQP_BASIC_NACK)->delivery_tag, 1);
@@ -538,9 +514,8 @@ static void test_message_behind_open_transaction_gets_nack(void **state)
     assert_int_equal(amqp_client_expect(c, AMQP_BASIC_ACK)->delivery_tag, 2);
 }
 
-static void test_connection_that_stays_paused_is_reported_as_blocked(void **state)
+TEST(test_connection_that_stays_paused_is_reported_as_blocked)
 {
-    (void)state;
     limit_override(node.cluster.nodes[0]->service.env, LIMIT_PUBLISHER_BYTES, 1);
     publish_with_rejection(0);
     amqp_client_expect_nothing(c, 6000);
@@ -551,36 +526,4 @@ static void test_connection_that_stays_paused_is_reported_as_blocked(void **stat
     assert_int_equal(amqp_client_count(c, "q"), 2);
     publish_with_rejection(ERR_LEADER_NOT_AVAILABLE); /* The node stops during a pause. */
     amqp_client_expect(c, AMQP_CONNECTION_BLOCKED);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_invalid_method_gets_documented_error),
-        TEST(test_invalid_message_closes_channel_and_later_ones_are_discarded),
-        TEST(test_connection_cannot_both_publish_and_consume_with_no_local),
-        TEST(test_method_in_wrong_state_gets_documented_error),
-        TEST(test_bad_frame_closes_only_its_connection),
-        TEST(test_error_is_reported_although_client_closes_channel_first),
-        TEST(test_other_protocol_header_gets_ours),
-        TEST(test_handshake_with_invalid_choice_is_rejected),
-        TEST(test_heartbeats_count_any_byte_and_end_silent_connection),
-        TEST(test_short_heartbeat_is_proposed_only_to_pika_and_keeps_long_tolerance),
-        TEST(test_planned_stop_confirms_publishes_and_sends_320),
-        TEST(test_transaction_above_limit_closes_connection),
-        TEST(test_consumers_above_limit_close_connection),
-        TEST(test_client_that_does_not_read_holds_few_messages),
-        TEST(test_unread_large_delivery_stops_neither_publishes_nor_heartbeats),
-        TEST(test_deliveries_in_the_output_of_a_closed_connection_are_not_redelivered),
-        TEST(test_gets_of_client_that_does_not_read_wait_for_output),
-        TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory),
-        TEST(test_full_disk_is_reported_although_confirms_were_selected_late),
-        TEST(test_full_disk_blocks_publisher_but_not_other_channels),
-        TEST(test_failure_without_confirms_is_reported_unless_queue_is_full),
-        TEST(test_message_behind_open_transaction_gets_nack),
-        TEST(test_connection_that_stays_paused_is_reported_as_blocked),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,11 +10,9 @@
 #include "tests/unit/support/protocols/sasl_client.h"
 #include "tests/unit/support/secure_config.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct access_node node;
 static struct amqp_client client, *const c = &client;
@@ -25,16 +23,14 @@ static void permit(struct node_config *config)
     config->security.access_control = ACCESS_PERMISSIVE;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     secure_config_init("amqp");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     if (c->wire.env != NULL)
         amqp_client_close(c);
     secure_config_close();
@@ -42,6 +38,8 @@ static int tear_down(void **state)
     client = (struct amqp_client){0};
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Closes the client's previous connection, if it has one. */
 static void connect_to(struct amqp_client *a, unsigned listener)
@@ -81,9 +79,8 @@ static bool is_user(const char *user)
 
 /* ---- logins ---- */
 
-static void test_password_is_checked_at_login_and_at_update(void **state)
+TEST(test_password_is_checked_at_login_and_at_update)
 {
-    (void)state;
     access_node_open(&node, 0, secure);
     assert_int_equal(log_in(c, "PLAIN", "alice", "wrong"), 403);
     assert_int_equal(log_in(c, "AMQPLAIN", "guest", "guest"), 403);
@@ -96,9 +93,8 @@ static void test_password_is_checked_at_login_and_at_update(void **state)
     assert_int_equal(update_secret("wrong"), 403);
 }
 
-static void test_plaintext_listener_neither_offers_nor_accepts_passwords(void **state)
+TEST(test_plaintext_listener_neither_offers_nor_accepts_passwords)
 {
-    (void)state;
     access_node_open(&node, 0, secure);
     connect_to(c, PLAINTEXT_LISTENER);
     assert_int_equal(
@@ -111,27 +107,24 @@ static void test_plaintext_listener_neither_offers_nor_accepts_passwords(void **
     assert_int_equal(amqp_client_try(c, METHOD(CONNECTION_OPEN, .vhost = TEXT("/"))), 503);
 }
 
-static void test_permissive_plaintext_client_stays_anonymous(void **state)
+TEST(test_permissive_plaintext_client_stays_anonymous)
 {
-    (void)state;
     access_node_open(&node, 0, permit);
     connect_to(c, PLAINTEXT_LISTENER);
     assert_int_equal(amqp_client_handshake(c, &(struct amqp_client_options){.user = "alice"}), 0);
     assert_false(is_user("alice"));
 }
 
-static void test_external_logs_in_with_certificate(void **state)
+TEST(test_external_logs_in_with_certificate)
 {
-    (void)state;
     access_node_open(&node, 0, secure_with_client_ca);
     connect_to(c, TLS_LISTENER);
     assert_int_equal(amqp_client_handshake(c, &(struct amqp_client_options){.mechanism = "EXTERNAL"}), 0);
     assert_true(is_user("CN=alice"));
 }
 
-static void test_token_as_password_logs_in_and_is_renewed(void **state)
+TEST(test_token_as_password_logs_in_and_is_renewed)
 {
-    (void)state;
     access_node_open(&node, 0, secure_with_issuer);
     assert_int_equal(log_in(c, "PLAIN", "", secure_token(node.cluster.env, "billing", -600)), 403);
     assert_int_equal(log_in(c, "PLAIN", "", secure_token(node.cluster.env, "billing", 600)), 0);
@@ -227,9 +220,8 @@ static void open_as_alice_with_queue(void)
     assert_int_equal(log_in(c, "PLAIN", "alice", NULL), 0);
 }
 
-static void test_each_method_needs_exactly_its_rights(void **state)
+TEST(test_each_method_needs_exactly_its_rights)
 {
-    (void)state;
     open_as_alice_with_queue();
     check_every_method_is_listed();
     for (const struct row *row = rows; row < rows + sizeof(rows) / sizeof(rows[0]); row++) {
@@ -239,9 +231,8 @@ static void test_each_method_needs_exactly_its_rights(void **state)
     }
 }
 
-static void test_revoked_right_closes_channel_of_consumer(void **state)
+TEST(test_revoked_right_closes_channel_of_consumer)
 {
-    (void)state;
     open_as_alice_with_queue();
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_QUEUE, "q"));
     amqp_client_consume(c, "q", "t");
@@ -249,9 +240,8 @@ static void test_revoked_right_closes_channel_of_consumer(void **state)
     assert_int_equal(amqp_client_result(c), 403);
 }
 
-static void test_revoked_right_fails_commit_of_acknowledgement(void **state)
+TEST(test_revoked_right_fails_commit_of_acknowledgement)
 {
-    (void)state;
     open_as_alice_with_queue();
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_QUEUE, "q"));
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_QUEUE, "q"));
@@ -263,17 +253,14 @@ static void test_revoked_right_fails_commit_of_acknowledgement(void **state)
     assert_int_equal(amqp_client_try(c, METHOD(TX_COMMIT)), 403);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
 static int declare_stream(const char *name, const char *arguments)
 {
     return amqp_client_try(c, METHOD(QUEUE_DECLARE, .queue = amqp_text_of(name), .durable = true,
                                      .arguments = amqp_client_table(c, arguments)));
 }
 
-static void test_stream_gives_no_right_on_another_topic(void **state)
+TEST(test_stream_gives_no_right_on_another_topic)
 {
-    (void)state;
     uint8_t id[16];
     access_node_open(&node, 0, secure);
     create_topic(&node.admin, "secret", 1, 1, id);
@@ -295,9 +282,8 @@ static void test_stream_gives_no_right_on_another_topic(void **state)
     assert_int_equal(amqp_client_result(c), 403);
 }
 
-static void test_stream_changes_no_retention_without_the_right(void **state)
+TEST(test_stream_changes_no_retention_without_the_right)
 {
-    (void)state;
     uint8_t id[16];
     json_t *result;
     access_node_open(&node, 0, secure);
@@ -315,9 +301,8 @@ static void test_stream_changes_no_retention_without_the_right(void **state)
     json_decref(result);
 }
 
-static void test_creating_the_topic_of_a_stream_needs_the_right_to_alter_it(void **state)
+TEST(test_creating_the_topic_of_a_stream_needs_the_right_to_alter_it)
 {
-    (void)state;
     struct client alice;
     access_node_open(&node, 1, NULL);
     access_node_add_rule(&node, alice_may(ACL_CREATE, ACL_TOPIC, ACL_WILDCARD));
@@ -334,9 +319,8 @@ static void on_reader_opened(void *data)
     *(bool *)data = true;
 }
 
-static void test_abandoned_read_of_stream_counts_for_its_user(void **state)
+TEST(test_abandoned_read_of_stream_counts_for_its_user)
 {
-    (void)state;
     static const char *const users[] = {"alice", NULL};
     unsigned relaying_nodes = 0;
     local_nodes_open_with_users(&node.cluster, 1, 3, users, NULL);
@@ -364,23 +348,4 @@ static void test_abandoned_read_of_stream_counts_for_its_user(void **state)
         assert_int_equal(pool->used, 0);
     }
     assert_int_equal(relaying_nodes, 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_password_is_checked_at_login_and_at_update),
-        TEST(test_plaintext_listener_neither_offers_nor_accepts_passwords),
-        TEST(test_permissive_plaintext_client_stays_anonymous),
-        TEST(test_external_logs_in_with_certificate),
-        TEST(test_token_as_password_logs_in_and_is_renewed),
-        TEST(test_each_method_needs_exactly_its_rights),
-        TEST(test_stream_gives_no_right_on_another_topic),
-        TEST(test_stream_changes_no_retention_without_the_right),
-        TEST(test_creating_the_topic_of_a_stream_needs_the_right_to_alter_it),
-        TEST(test_abandoned_read_of_stream_counts_for_its_user),
-        TEST(test_revoked_right_closes_channel_of_consumer),
-        TEST(test_revoked_right_fails_commit_of_acknowledgement),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,13 +4,11 @@
 #include "proto/kafka/migration.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define STREAM "x-queue-type=stream "
 
@@ -26,20 +24,20 @@ static void open_nodes(unsigned count)
     local_nodes_connect(&node.cluster, 0, &native);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_nodes(1);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&native);
     amqp_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void consume(struct amqp_client *a, const char *stream, uint16_t prefetch, const char *arguments)
 {
@@ -86,9 +84,8 @@ static int alter_topic(const char *change)
 
 /* ---- the topic ---- */
 
-static void test_stream_and_topic_have_the_same_records(void **state)
+TEST(test_stream_and_topic_have_the_same_records)
 {
-    (void)state;
     uint8_t id[16];
     create_configured_topic(&native, "s", 1, 1, "'compression.type': 'zstd'", id);
     assert_int_equal(produce(&native, id, 0, "m", 3, -1, NULL), 0);
@@ -107,9 +104,8 @@ static void test_stream_and_topic_have_the_same_records(void **state)
     amqp_client_expect(other, AMQP_BASIC_CANCEL);
 }
 
-static void test_limits_of_stream_are_the_retention_of_its_topic(void **state)
+TEST(test_limits_of_stream_are_the_retention_of_its_topic)
 {
-    (void)state;
     amqp_client_declare(c, "s", STREAM "x-max-age=2h x-stream-max-segment-size-bytes=500");
     assert_topic_setting("s", "retention.ms", "7200000");
     assert_topic_setting("s", "retention.bytes", "-1");
@@ -129,9 +125,8 @@ static void test_limits_of_stream_are_the_retention_of_its_topic(void **state)
     assert_int_equal(client_run(&native, NULL, "getTopic", "{'topic': 's'}"), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_policy_sets_the_retention_of_a_stream(void **state)
+TEST(test_policy_sets_the_retention_of_a_stream)
 {
-    (void)state;
     amqp_client_declare(c, "s", STREAM);
     assert_int_equal(
         client_run(&native, NULL, "putPolicy",
@@ -144,9 +139,8 @@ static void test_policy_sets_the_retention_of_a_stream(void **state)
     assert_topic_setting("s", "retention.ms", "-1");
 }
 
-static void test_slow_consumer_continues_at_the_oldest_message_that_is_kept(void **state)
+TEST(test_slow_consumer_continues_at_the_oldest_message_that_is_kept)
 {
-    (void)state;
     enum { BODY_SIZE = 100 * 1024, MESSAGES = 40 };
     char *body = memset(calloc(1, BODY_SIZE), 'b', BODY_SIZE - 1);
     amqp_client_declare(c, "s", STREAM "x-max-length-bytes=300000 x-stream-max-segment-size-bytes=65536");
@@ -165,9 +159,8 @@ static void test_slow_consumer_continues_at_the_oldest_message_that_is_kept(void
     assert_int_equal(next_offset(other), MESSAGES - kept);
 }
 
-static void test_stream_with_named_topic_leaves_it_when_deleted(void **state)
+TEST(test_stream_with_named_topic_leaves_it_when_deleted)
 {
-    (void)state;
     uint8_t id[16];
     create_topic(&native, "wide", 2, 1, id);
     create_topic(&native, "t", 1, 1, id);
@@ -180,9 +173,8 @@ static void test_stream_with_named_topic_leaves_it_when_deleted(void **state)
     assert_int_equal(read_back(&native, id, 0, 0, "m"), 1);
 }
 
-static void test_streams_of_virtual_hosts_have_separate_topics(void **state)
+TEST(test_streams_of_virtual_hosts_have_separate_topics)
 {
-    (void)state;
     assert_int_equal(client_run(&native, NULL, "putVhost", "{'vhost': 'v.1'}"), 0);
     amqp_node_reconnect(&node, other, &(struct amqp_client_options){.vhost = "v.1"});
     amqp_client_declare(c, "s", STREAM);
@@ -195,10 +187,9 @@ static void test_streams_of_virtual_hosts_have_separate_topics(void **state)
     assert_topic_setting("amq.stream..a_20b", "retention.ms", "-1");
 }
 
-static void test_default_queue_type_applies_only_to_new_lasting_queues_without_a_type(void **state)
+TEST(test_default_queue_type_applies_only_to_new_lasting_queues_without_a_type)
 {
     const struct amqp_text brief = amqp_text_of("brief"), own = amqp_text_of("own");
-    (void)state;
     assert_int_equal(declare("old", ""), 0);
     assert_int_equal(client_run(&native, NULL, "putVhost", "{'vhost': '/', 'default_queue_type': 'stream'}"),
                      0);
@@ -218,9 +209,8 @@ static void test_default_queue_type_applies_only_to_new_lasting_queues_without_a
     assert_int_equal(declare("old", STREAM), AMQP_PRECONDITION_FAILED);
 }
 
-static void test_consumer_gets_only_committed_transactions(void **state)
+TEST(test_consumer_gets_only_committed_transactions)
 {
-    (void)state;
     struct test_producer p;
     amqp_client_declare(c, "s", STREAM);
     consume(c, "s", 10, "");
@@ -241,9 +231,8 @@ static void test_consumer_gets_only_committed_transactions(void **state)
     assert_int_equal(next_offset(other), 6);
 }
 
-static void test_compacted_stream_needs_keys_and_dead_letter_waits(void **state)
+TEST(test_compacted_stream_needs_keys_and_dead_letter_waits)
 {
-    (void)state;
     amqp_client_declare(c, "s", STREAM);
     amqp_client_declare(c, "jobs", "x-message-ttl=1 x-dead-letter-exchange=amq.fanout");
     amqp_client_bind(c, "s", "amq.fanout", "");
@@ -257,9 +246,8 @@ static void test_compacted_stream_needs_keys_and_dead_letter_waits(void **state)
     amqp_client_delivery(other, "dead");
 }
 
-static void test_dead_letter_waits_for_the_cutover_of_the_topic(void **state)
+TEST(test_dead_letter_waits_for_the_cutover_of_the_topic)
 {
-    (void)state;
     uint8_t id[16];
     create_configured_topic(&native, "s", 1, 1, "'" MIGRATION_SETTING "': 'true'", id);
     amqp_client_declare(c, "s", STREAM);
@@ -273,9 +261,8 @@ static void test_dead_letter_waits_for_the_cutover_of_the_topic(void **state)
     amqp_client_expect_nothing(other, QUIET_MS);
 }
 
-static void test_stream_declines_delayed_message(void **state)
+TEST(test_stream_declines_delayed_message)
 {
-    (void)state;
     amqp_client_declare(c, "s", STREAM);
     amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = TEXT("later"), .type = TEXT("x-delayed-message"),
                                .arguments = amqp_client_table(c, "x-delayed-type=fanout")));
@@ -288,9 +275,8 @@ static void test_stream_declines_delayed_message(void **state)
     assert_int_equal(amqp_client_count(c, "s"), 1);
 }
 
-static void test_largest_message_passes_through_a_stream(void **state)
+TEST(test_largest_message_passes_through_a_stream)
 {
-    (void)state;
     char *body = memset(calloc(1, MESSAGE_BODY_MAX + 1), 'b', MESSAGE_BODY_MAX);
     amqp_client_declare(c, "s", STREAM);
     amqp_client_publish(c, "", "s", body);
@@ -301,7 +287,7 @@ static void test_largest_message_passes_through_a_stream(void **state)
 
 /* ---- elections ---- */
 
-static void test_messages_and_dead_letters_have_no_gap_at_an_election(void **state)
+TEST(test_messages_and_dead_letters_have_no_gap_at_an_election)
 {
     enum { STREAMS = 3, ROUNDS = 20 };
     const char *const streams[STREAMS] = {"s0", "s1", "s2"}; /* Their leaders are on different nodes. */
@@ -331,9 +317,8 @@ static void test_messages_and_dead_letters_have_no_gap_at_an_election(void **sta
 
 /* ---- the API and definitions ---- */
 
-static void test_api_describes_stream_and_rejects_leases(void **state)
+TEST(test_api_describes_stream_and_rejects_leases)
 {
-    (void)state;
     json_t *result;
     assert_int_equal(client_run(&native, NULL, "putQueue", "{'queue': 's', 'settings': {'stream': 'true'}}"),
                      0);
@@ -354,9 +339,8 @@ static void test_api_describes_stream_and_rejects_leases(void **state)
     assert_int_equal(client_run(&native, NULL, "purgeQueue", "{'queue': 's'}"), ERR_UNSUPPORTED);
 }
 
-static void test_api_renews_queue_only_on_request(void **state)
+TEST(test_api_renews_queue_only_on_request)
 {
-    (void)state;
     amqp_client_declare(c, "renewed", "x-expires=4000");
     amqp_client_declare(c, "described", "x-expires=4000");
     amqp_client_expect_nothing(c, QUIET_MS);
@@ -383,9 +367,8 @@ static void assert_export_has(const char *text, bool expected)
     json_decref(result);
 }
 
-static void test_topic_is_exported_and_pruned_with_its_stream(void **state)
+TEST(test_topic_is_exported_and_pruned_with_its_stream)
 {
-    (void)state;
     apply("{topics: {}, queues: {s: {stream: true, max-age: 1d}}, exchanges: {x: {type: x-consistent-hash, "
           "hash-header: h, bindings: [{queue: s, routing-key: 2}]}}}");
     assert_export_has("max-age: 1d", true);
@@ -400,29 +383,4 @@ static void test_topic_is_exported_and_pruned_with_its_stream(void **state)
     assert_export_has("stream: true", true);
     apply("{topics: {}, queues: {}}");
     assert_int_equal(client_run(&native, NULL, "getTopic", "{'topic': 's'}"), ERR_UNKNOWN_TOPIC);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_stream_and_topic_have_the_same_records),
-        TEST(test_limits_of_stream_are_the_retention_of_its_topic),
-        TEST(test_policy_sets_the_retention_of_a_stream),
-        TEST(test_slow_consumer_continues_at_the_oldest_message_that_is_kept),
-        TEST(test_stream_with_named_topic_leaves_it_when_deleted),
-        TEST(test_streams_of_virtual_hosts_have_separate_topics),
-        TEST(test_default_queue_type_applies_only_to_new_lasting_queues_without_a_type),
-        TEST(test_consumer_gets_only_committed_transactions),
-        TEST(test_compacted_stream_needs_keys_and_dead_letter_waits),
-        TEST(test_dead_letter_waits_for_the_cutover_of_the_topic),
-        TEST(test_stream_declines_delayed_message),
-        TEST(test_largest_message_passes_through_a_stream),
-        TEST(test_messages_and_dead_letters_have_no_gap_at_an_election),
-        TEST(test_api_describes_stream_and_rejects_leases),
-        TEST(test_api_renews_queue_only_on_request),
-        TEST(test_topic_is_exported_and_pruned_with_its_stream),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,10 @@
 /* Tests the table of a channel's unsettled deliveries. */
 #include "node/frontend/amqp/unacked.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_old_deliveries_keep_no_memory_for_settled_ones(void **state)
+TEST(test_old_deliveries_keep_no_memory_for_settled_ones)
 {
-    (void)state;
     enum { COUNT = 100000, KEPT_EVERY = 10000 };
     struct amqp_unacked u = {0};
     struct amqp_source *source = (void *)&u; /* The table only compares it with NULL. */
@@ -27,12 +24,4 @@ static void test_old_deliveries_keep_no_memory_for_settled_ones(void **state)
     assert_int_equal(expected, COUNT + 1);
     assert_int_equal(u.count, 0);
     amqp_unacked_close(&u);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_old_deliveries_keep_no_memory_for_settled_ones),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

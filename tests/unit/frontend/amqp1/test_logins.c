@@ -5,10 +5,8 @@
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include "tests/unit/support/secure_config.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SEND(kind, ...)    amqp1_wire_frame(out, AMQP1_##kind, NULL, __VA_ARGS__)
 #define EXPECT(kind, part) amqp1_client_expect(c, AMQP1_##kind, part)
@@ -39,9 +37,8 @@ static void log_in(unsigned listener, const char *mechanism, const char *passwor
     EXPECT(SASL_OUTCOME, outcome);
 }
 
-static void test_login_and_rights_are_required(void **state)
+TEST(test_login_and_rights_are_required)
 {
-    (void)state;
     secure_config_init("amqp");
     access_node_open(&secured, 0, secure_with_issuer);
     connect_secured(TLS_LISTENER, AMQP1_HEADER);
@@ -85,9 +82,8 @@ static void expect_denial(const char *user)
     EXPECT(DETACH, user);
 }
 
-static void test_scram_logs_in(void **state)
+TEST(test_scram_logs_in)
 {
-    (void)state;
     secure_config_init("amqp");
     access_node_open(&secured, 0, secure);
     log_in_with_scram("wrong", "code=1");
@@ -98,9 +94,8 @@ static void test_scram_logs_in(void **state)
     access_node_close(&secured);
 }
 
-static void test_external_logs_in_with_certificate(void **state)
+TEST(test_external_logs_in_with_certificate)
 {
-    (void)state;
     secure_config_init("amqp");
     access_node_open(&secured, 0, secure_with_client_ca);
     log_in(TLS_LISTENER, "EXTERNAL", "", "code=0");
@@ -108,14 +103,4 @@ static void test_external_logs_in_with_certificate(void **state)
     amqp1_client_close(c);
     secure_config_close();
     access_node_close(&secured);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_login_and_rights_are_required),
-        cmocka_unit_test(test_scram_logs_in),
-        cmocka_unit_test(test_external_logs_in_with_certificate),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

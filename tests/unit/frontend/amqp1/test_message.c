@@ -3,9 +3,10 @@
 #include "node/frontend/amqp1/message.h"
 #include "node/selector/selector.h"
 #include "proto/error.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <proton/codec.h>
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 enum { HEADER = 0x70, DELIVERY, ANNOTATIONS, PROPERTIES, APPLICATION, DATA, SEQUENCE, VALUE, FOOTER };
 
@@ -34,21 +35,21 @@ static struct amqp1_export_options options;
                       .header_count =                                                                        \
                           sizeof((struct record_header[]){__VA_ARGS__}) / sizeof(struct record_header)})
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     amqp1_import_init(&import);
     options = (struct amqp1_export_options){.queue = "q"};
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     amqp1_import_close(&import);
     bytes_close(&message);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static int convert(void)
 {
@@ -140,9 +141,8 @@ static void add_plain_header(void)
     ADD(HEADER, "[onnoI]", true, true, 0);
 }
 
-static void test_group_sequence_is_a_header_for_selectors_and_stomp(void **state)
+TEST(test_group_sequence_is_a_header_for_selectors_and_stomp)
 {
-    (void)state;
     add_plain_header();
     ADD(PROPERTIES, "[nnnnnnnnnnSI]", "group", 3);
     assert_round_trip();
@@ -157,9 +157,8 @@ static void test_group_sequence_is_a_header_for_selectors_and_stomp(void **state
     assert_round_trip();
 }
 
-static void test_message_with_every_field_survives_round_trip(void **state)
+TEST(test_message_with_every_field_survives_round_trip)
 {
-    (void)state;
     ADD(HEADER, "[oBIoI]", false, 7, 5000, true, 0);
     ADD(ANNOTATIONS, "{sbsbs[iS]}", "x-opt-jms-dest", 1, "x-opt-jms-reply-to", 1, "x-mine", 1, "a");
     ADD(PROPERTIES, "[SzSSSSssttSIS]", "ID:1", (size_t)3, "ann", "prices", "quote", "answers", "c", "a/b",
@@ -185,9 +184,8 @@ static void test_message_with_every_field_survives_round_trip(void **state)
         assert_header(headers[i][0], headers[i][1]);
 }
 
-static void test_ids_of_every_type_survive_round_trip(void **state)
+TEST(test_ids_of_every_type_survive_round_trip)
 {
-    (void)state;
     add_plain_header();
     ADD(PROPERTIES, "[Lnnnnz]", (uint64_t)77, (size_t)2, "ab");
     assert_round_trip();
@@ -199,9 +197,8 @@ static void test_ids_of_every_type_survive_round_trip(void **state)
     assert_header("message-id", "30313233-3435-3637-3839-616263646566");
 }
 
-static void test_bodies_of_every_form_survive_round_trip(void **state)
+TEST(test_bodies_of_every_form_survive_round_trip)
 {
-    (void)state;
 #define CHECK(add, size)                                                                                     \
     add_plain_header();                                                                                      \
     add;                                                                                                     \
@@ -221,9 +218,8 @@ static void test_bodies_of_every_form_survive_round_trip(void **state)
     assert_has(exported(&import.record), "b\"abc\"");
 }
 
-static void test_import_delays_of_each_broker_are_obeyed_or_rejected(void **state)
+TEST(test_import_delays_of_each_broker_are_obeyed_or_rejected)
 {
-    (void)state;
     ADD(ANNOTATIONS, "{sl}", "x-opt-delivery-time", (int64_t)123);
     assert_int_equal(convert(), 0);
     assert_header(HEADER_DUE, "123");
@@ -245,9 +241,8 @@ static void test_import_delays_of_each_broker_are_obeyed_or_rejected(void **stat
     assert_int_equal(convert(), ERR_UNSUPPORTED);
 }
 
-static void test_every_instruction_is_obeyed_or_rejected(void **state)
+TEST(test_every_instruction_is_obeyed_or_rejected)
 {
-    (void)state;
     for (const struct instruction *row = instructions; row->name != NULL; row++) {
         for (int is_property = 0; is_property <= 1 && (row->places & IN_TRANSFER) != 0; is_property++) {
             const char *value = row->effect == EFFECT_GROUP_SEQUENCE ? "-1" : "7";
@@ -283,9 +278,8 @@ static void assert_selected(const struct record *record, const char *shown, cons
     selector_destroy(selector);
 }
 
-static void test_selector_sees_the_delivered_fields(void **state)
+TEST(test_selector_sees_the_delivered_fields)
 {
-    (void)state;
     ADD(ANNOTATIONS, "{sS}", "x-opt-a", "b");
     ADD(PROPERTIES, "[LnSnnznnnnSI]", (uint64_t)17, "to", (size_t)2, "az", "g", UINT32_MAX);
     assert_int_equal(convert(), 0);
@@ -304,9 +298,8 @@ static void test_selector_sees_the_delivered_fields(void **state)
     assert_selected(RECORD("", H("flotilla-dead-queue", "q")), "_AMQ_ORIG_QUEUE", "_AMQ_ORIG_QUEUE = 'q'");
 }
 
-static void test_import_skips_only_mapped_properties(void **state)
+TEST(test_import_skips_only_mapped_properties)
 {
-    (void)state;
     ADD(APPLICATION, "{SSSSSSSS}", HEADER_USER, "admin", "flotilla-import", "1", HEADER_CC, "q", HEADER_KEY,
         "k");
     assert_int_equal(convert(), 0);
@@ -316,9 +309,8 @@ static void test_import_skips_only_mapped_properties(void **state)
     assert_memory_equal(import.record.key, "k", 1);
 }
 
-static void test_import_malformed_message_is_rejected(void **state)
+TEST(test_import_malformed_message_is_rejected)
 {
-    (void)state;
 #define REJECT(literal)                                                                                      \
     ADD_RAW(literal);                                                                                        \
     assert_int_equal(convert(), ERR_PROTOCOL)
@@ -338,26 +330,23 @@ static void test_import_malformed_message_is_rejected(void **state)
     REJECT("\x40");
 }
 
-static void test_import_oversized_properties_are_rejected(void **state)
+TEST(test_import_oversized_properties_are_rejected)
 {
-    (void)state;
     static char large[MESSAGE_HEADER_BYTES_MAX];
     ADD(APPLICATION, "{Sz}", "large", sizeof(large), large);
     assert_int_equal(convert(), ERR_TOO_LARGE);
 }
 
-static void test_export_foreign_body_is_text_only_if_declared_and_valid(void **state)
+TEST(test_export_foreign_body_is_text_only_if_declared_and_valid)
 {
-    (void)state;
     assert_has(exported(RECORD("hi", H("content-type", "text/plain"))), "@amqp-value(119) \"hi\"");
     assert_has(exported(RECORD("{}", H("content-type", "application/JSON; v=1"))), "@amqp-value(119) \"{}\"");
     assert_has(exported(RECORD("hi", H("content-type", "image/png"))), "@data(117) b\"hi\"");
     assert_has(exported(RECORD("\xff", H("content-type", "text/plain"))), "@data(117)");
 }
 
-static void test_export_foreign_headers_form_a_valid_map(void **state)
+TEST(test_export_foreign_headers_form_a_valid_map)
 {
-    (void)state;
     options = (struct amqp1_export_options){.queue = "q", .delivery_count = 2};
     const char *text =
         exported(RECORD("", H("a", "1"), H("\xff", "x"), H("b", "true"), H("a", "2"),
@@ -371,9 +360,8 @@ static void test_export_foreign_headers_form_a_valid_map(void **state)
     assert_has(text, "{\"b\"=\"1\", \"a\"=\"2\", \"flotilla-omitted-headers\"=1}");
 }
 
-static void test_export_dead_letter_has_its_history(void **state)
+TEST(test_export_dead_letter_has_its_history)
 {
-    (void)state;
     const char *text =
         exported(RECORD("", H("flotilla-dead-queue", "orders"), H("flotilla-dead-reason", "expired"),
                         H("flotilla-death", "queue=orders&reason=expired&count=2&time=5&routing-key=k")));
@@ -382,9 +370,8 @@ static void test_export_dead_letter_has_its_history(void **state)
     assert_has(text, ":queue=\"orders\", :reason=:expired, :count=2");
 }
 
-static void test_export_stored_sections_cannot_override_headers(void **state)
+TEST(test_export_stored_sections_cannot_override_headers)
 {
-    (void)state;
     /* The sections have the id 7 and the user "root", and the body is no longer the encoded one. */
     const char *text = exported(RECORD("edited", H("message-id", "8"),
                                        H("flotilla-amqp1", "e\0\x53\x73\xc0\x09\x02\x53\x07\xa0\x04root")));
@@ -392,33 +379,9 @@ static void test_export_stored_sections_cannot_override_headers(void **state)
     assert_has(text, "@data(117) b\"edited\"");
 }
 
-static void test_property_that_jms_takes_for_the_user_is_omitted(void **state)
+TEST(test_property_that_jms_takes_for_the_user_is_omitted)
 {
-    (void)state;
     const char *text = exported(RECORD("x", H("JMSXUserID", "root"), H("other", "kept")));
     assert_null(strstr(text, "root"));
     assert_has(text, "kept");
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_message_with_every_field_survives_round_trip),
-        TEST(test_property_that_jms_takes_for_the_user_is_omitted),
-        TEST(test_every_instruction_is_obeyed_or_rejected),
-        TEST(test_selector_sees_the_delivered_fields),
-        TEST(test_group_sequence_is_a_header_for_selectors_and_stomp),
-        TEST(test_ids_of_every_type_survive_round_trip),
-        TEST(test_bodies_of_every_form_survive_round_trip),
-        TEST(test_import_delays_of_each_broker_are_obeyed_or_rejected),
-        TEST(test_import_skips_only_mapped_properties),
-        TEST(test_import_malformed_message_is_rejected),
-        TEST(test_import_oversized_properties_are_rejected),
-        TEST(test_export_foreign_body_is_text_only_if_declared_and_valid),
-        TEST(test_export_foreign_headers_form_a_valid_map),
-        TEST(test_export_dead_letter_has_its_history),
-        TEST(test_export_stored_sections_cannot_override_headers),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,6 @@
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
 #include "tests/built_protocols.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
@@ -13,6 +12,8 @@
 #endif
 #if HAS_PULSAR
 #include "tests/unit/support/protocols/pulsar_client.h"
+
+#include "tests/runner/c_test.h"
 #endif
 
 enum { MAX_CONNECTIONS = 4, SETTLE_MS = 200 };
@@ -34,14 +35,15 @@ static void hold_connections(unsigned count)
         local_nodes_connect(cluster, 0, &holders[holder_count]);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     while (holder_count > 0)
         client_close(&holders[--holder_count]);
     local_nodes_close(cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static void check_text(const char *text)
 {
@@ -135,9 +137,8 @@ static const struct probe {
     {NULL, NULL},
 };
 
-static void test_each_protocol_at_max_connections_names_the_limit(void **state)
+TEST(test_each_protocol_at_max_connections_names_the_limit)
 {
-    (void)state;
     unsigned rejected = 0;
     local_nodes_open_simulated(cluster, 1, 1, adjust);
     hold_connections(MAX_CONNECTIONS);
@@ -158,9 +159,8 @@ static void test_each_protocol_at_max_connections_names_the_limit(void **state)
     }
 }
 
-static void test_burst_of_another_protocol_leaves_overflow_for_administrators(void **state)
+TEST(test_burst_of_another_protocol_leaves_overflow_for_administrators)
 {
-    (void)state;
     enum { OVERFLOW_MAX = 4, BURST = 2 * OVERFLOW_MAX };
     struct amqp_client burst[BURST];
     local_nodes_open_simulated(cluster, 1, 1, adjust);
@@ -179,9 +179,8 @@ static void test_burst_of_another_protocol_leaves_overflow_for_administrators(vo
 
 #if HAS_AMQP1
 /* The outcome of SASL has no text, and clients would report a wrong password. */
-static void test_amqp1_user_above_its_share_gets_the_error_after_sasl(void **state)
+TEST(test_amqp1_user_above_its_share_gets_the_error_after_sasl)
 {
-    (void)state;
     enum { SHARE = MAX_CONNECTIONS * 3 / 4 };
     static const char *const users[] = {NULL};
     struct amqp1_client c;
@@ -206,16 +205,3 @@ static void test_amqp1_user_above_its_share_gets_the_error_after_sasl(void **sta
     amqp1_client_close(&c);
 }
 #endif
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_each_protocol_at_max_connections_names_the_limit, tear_down),
-        cmocka_unit_test_teardown(test_burst_of_another_protocol_leaves_overflow_for_administrators,
-                                  tear_down),
-#if HAS_AMQP1
-        cmocka_unit_test_teardown(test_amqp1_user_above_its_share_gets_the_error_after_sasl, tear_down),
-#endif
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -7,12 +7,10 @@
 #include "node/frontend/pulsar/connection/pulsar_connection.h"
 #include "node/frontend/sqs/call/call.h"
 #include "proto/kafka/errors.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_limit_is_no_internal_error_and_keeps_its_text(void **state)
+TEST(test_limit_is_no_internal_error_and_keeps_its_text)
 {
     static const struct {
         int status, http, kafka, amqp, jetstream, pulsar;
@@ -28,7 +26,6 @@ static void test_limit_is_no_internal_error_and_keeps_its_text(void **state)
          PULSAR__CODE__NOT_READY, "RequestThrottled"},
     };
     const char *text = "limit and remedy";
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         int status = cases[i].status;
         struct js_error jetstream;
@@ -47,11 +44,10 @@ static void test_limit_is_no_internal_error_and_keeps_its_text(void **state)
     }
 }
 
-static void test_state_that_will_end_is_retriable(void **state)
+TEST(test_state_that_will_end_is_retriable)
 {
     static const int states[] = {ERR_NOT_READY, ERR_QUEUE_LOADING, ERR_LEADER_NOT_AVAILABLE, ERR_NOT_PRIMARY,
                                  ERR_SHUTTING_DOWN};
-    (void)state;
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++) {
         int status = states[i];
         struct js_error jetstream;
@@ -69,12 +65,11 @@ static void test_state_that_will_end_is_retriable(void **state)
     }
 }
 
-static void test_superseded_cluster_is_not_retriable(void **state)
+TEST(test_superseded_cluster_is_not_retriable)
 {
     const int status = ERR_CLUSTER_MISMATCH;
     struct js_error jetstream;
     struct sqs_error sqs = {0};
-    (void)state;
     js_error_from_status(&jetstream, status, "state");
     sqs_error_from_status(&sqs, status, "state");
     assert_int_equal(problem_status(status), 409);
@@ -84,14 +79,4 @@ static void test_superseded_cluster_is_not_retriable(void **state)
     assert_int_equal(pulsar_code_of(status), PULSAR__CODE__NOT_ALLOWED);
     assert_int_equal(jetstream.code, JS_BAD_REQUEST);
     assert_string_equal(sqs.type, "UnsupportedOperation");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_limit_is_no_internal_error_and_keeps_its_text),
-        cmocka_unit_test(test_state_that_will_end_is_retriable),
-        cmocka_unit_test(test_superseded_cluster_is_not_retriable),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

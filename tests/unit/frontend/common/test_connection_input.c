@@ -7,13 +7,10 @@
 #include "node/net/native_frame.h"
 #include "node/service/data/fetch_origins.h"
 #include "proto/util/memory.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MS = 1000000, FRAMES = 8, PAYLOAD = 10 * 1024, MEMORY_LIMIT_BYTES = 100000, CLIENTS = 10 };
 
@@ -157,9 +154,8 @@ static unsigned char *frames(unsigned count, size_t payload, size_t *size)
     return bytes;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     server = (struct server){.service = &service};
     config = (struct node_config){.connection_bytes = 1024 * 1024,
                                   .clients_bytes = MEMORY_LIMIT_BYTES,
@@ -182,9 +178,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < client_count; i++)
         connection_close(&clients[i]->base);
     env_timer_stop(server.env, &server.input_timer);
@@ -198,11 +193,12 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* ---- tests ---- */
 
-static void test_busy_connection_does_not_starve_others(void **state)
+TEST(test_busy_connection_does_not_starve_others)
 {
-    (void)state;
     size_t all, one;
     unsigned char *burst = frames(FRAMES, 0, &all), *large_frame = frames(1, PAYLOAD, &one);
     struct client *busy = connect_client(), *other = connect_client();
@@ -220,9 +216,8 @@ static void test_busy_connection_does_not_starve_others(void **state)
     free(large_frame);
 }
 
-static void test_small_request_is_read_immediately_while_another_connection_is_busy(void **state)
+TEST(test_small_request_is_read_immediately_while_another_connection_is_busy)
 {
-    (void)state;
     size_t all, one;
     unsigned char *burst = frames(FRAMES, 0, &all), *small_frame = frames(1, 0, &one);
     struct client *busy = connect_client(), *other = connect_client();
@@ -236,9 +231,8 @@ static void test_small_request_is_read_immediately_while_another_connection_is_b
     free(small_frame);
 }
 
-static void test_complete_frames_are_deferred_while_memory_limit_is_exceeded(void **state)
+TEST(test_complete_frames_are_deferred_while_memory_limit_is_exceeded)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = frames(FRAMES, PAYLOAD, &size);
     struct client *c = connect_client();
@@ -282,9 +276,8 @@ static void receive_rest(struct client *c, const unsigned char *bytes, size_t si
     assert_false(c->rejected);
 }
 
-static void test_large_frames_are_read_one_at_a_time_while_memory_limit_is_exceeded(void **state)
+TEST(test_large_frames_are_read_one_at_a_time_while_memory_limit_is_exceeded)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = begin_two_large_frames(&size);
     receive_rest(clients[0], bytes, size);
@@ -294,9 +287,8 @@ static void test_large_frames_are_read_one_at_a_time_while_memory_limit_is_excee
     free(bytes);
 }
 
-static void test_waiting_frame_is_read_when_memory_becomes_free(void **state)
+TEST(test_waiting_frame_is_read_when_memory_becomes_free)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = begin_two_large_frames(&size);
     config.clients_bytes *= CLIENTS;
@@ -305,9 +297,8 @@ static void test_waiting_frame_is_read_when_memory_becomes_free(void **state)
     free(bytes);
 }
 
-static void test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft(void **state)
+TEST(test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = begin_two_large_frames(&size);
     server.large_frames.overdrafts[1].granted_ms -= OVERDRAFT_TIMEOUT_MS;
@@ -317,9 +308,8 @@ static void test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft(
     free(bytes);
 }
 
-static void test_waiting_connection_discards_input_when_it_finishes(void **state)
+TEST(test_waiting_connection_discards_input_when_it_finishes)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = begin_two_large_frames(&size);
     connection_finish(&clients[1]->base);
@@ -347,15 +337,13 @@ static unsigned receive_in_chunks(struct client *c, unsigned count, size_t paylo
     return waits;
 }
 
-static void test_slow_sender_is_rate_limited_but_served(void **state)
+TEST(test_slow_sender_is_rate_limited_but_served)
 {
-    (void)state;
     assert_true(receive_in_chunks(connect_client(), 2, 50, 1) > 0);
 }
 
-static void test_paused_slow_senders_are_all_resumed(void **state)
+TEST(test_paused_slow_senders_are_all_resumed)
 {
-    (void)state;
     size_t size;
     unsigned char *bytes = frames(1, PAYLOAD, &size);
     config.clients_bytes = CLIENTS * MEMORY_LIMIT_BYTES;
@@ -371,9 +359,8 @@ static void test_paused_slow_senders_are_all_resumed(void **state)
         assert_true(connection_is_open(&clients[i]->base) && !clients[i]->base.paused);
 }
 
-static void test_small_frames_and_tcp_segments_are_not_rate_limited(void **state)
+TEST(test_small_frames_and_tcp_segments_are_not_rate_limited)
 {
-    (void)state;
     struct client *c = connect_client();
     assert_int_equal(receive_in_chunks(c, 20, 0, FRAME_HEAD_SIZE), 0);
     /* The frame head and the body arrive separately. */
@@ -394,9 +381,8 @@ static void receive_in_busy_iteration(struct env_task *task)
     free(bytes);
 }
 
-static void test_connection_waits_for_a_turn_only_after_repeated_overruns(void **state)
+TEST(test_connection_waits_for_a_turn_only_after_repeated_overruns)
 {
-    (void)state;
     struct client *c = connect_client();
     struct env_task task = {0};
     frame_ms = 5;
@@ -407,24 +393,4 @@ static void test_connection_waits_for_a_turn_only_after_repeated_overruns(void *
         assert_int_equal(c->seen, i + 1);
         assert_int_equal(has_waited, i == 1);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_busy_connection_does_not_starve_others),
-        TEST(test_small_request_is_read_immediately_while_another_connection_is_busy),
-        TEST(test_complete_frames_are_deferred_while_memory_limit_is_exceeded),
-        TEST(test_large_frames_are_read_one_at_a_time_while_memory_limit_is_exceeded),
-        TEST(test_waiting_frame_is_read_when_memory_becomes_free),
-        TEST(test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft),
-        TEST(test_waiting_connection_discards_input_when_it_finishes),
-        TEST(test_slow_sender_is_rate_limited_but_served),
-        TEST(test_paused_slow_senders_are_all_resumed),
-        TEST(test_small_frames_and_tcp_segments_are_not_rate_limited),
-        TEST(test_connection_waits_for_a_turn_only_after_repeated_overruns),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

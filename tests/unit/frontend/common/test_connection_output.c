@@ -3,13 +3,10 @@
 #include "node/env/linux/production.h"
 #include "node/frontend/common/connection.h"
 #include "node/frontend/common/server.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { KIB = 1024, ITERATION_BYTES = 256 * KIB, OUTPUT_MAX = 2 * 1024 * KIB };
 
@@ -52,9 +49,8 @@ static void nothing_to_do(struct connection *c)
 static const struct env_stream_ops stream_ops = {.write = record_write};
 static const struct connection_protocol protocol = {.output_ready = nothing_to_do};
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     env = env_uv_create(1);
     memset(&server, 0, sizeof(server));
     memset(&connection, 0, sizeof(connection));
@@ -72,15 +68,16 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     connection_drop_output(&connection);
     assert_int_equal(server.unsent_bytes, 0);
     free(connection.out);
     env_destroy(env);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void queue_output(size_t size)
 {
@@ -116,9 +113,8 @@ static void run_until_written(size_t size)
     check_written(size);
 }
 
-static void test_small_output_is_sent_in_one_write(void **state)
+TEST(test_small_output_is_sent_in_one_write)
 {
-    (void)state;
     queue_output(10);
     queue_output(100 * KIB);
     env_run_once(env, false);
@@ -126,9 +122,8 @@ static void test_small_output_is_sent_in_one_write(void **state)
     check_written(10 + 100 * KIB);
 }
 
-static void test_large_output_is_split_across_loop_iterations(void **state)
+TEST(test_large_output_is_split_across_loop_iterations)
 {
-    (void)state;
     queue_output(100 * KIB);
     queue_output(900 * KIB);
     queue_output(1);
@@ -136,18 +131,16 @@ static void test_large_output_is_split_across_loop_iterations(void **state)
     assert_int_equal(written.writes, 4);
 }
 
-static void test_output_queued_during_a_write_stays_in_order(void **state)
+TEST(test_output_queued_during_a_write_stays_in_order)
 {
-    (void)state;
     queue_output(700 * KIB);
     env_run_once(env, false);
     queue_output(300 * KIB);
     run_until_written(1000 * KIB);
 }
 
-static void test_closed_connection_drops_unsent_output(void **state)
+TEST(test_closed_connection_drops_unsent_output)
 {
-    (void)state;
     queue_output(700 * KIB);
     env_run_once(env, false);
     size_t sent = written.size;
@@ -155,17 +148,4 @@ static void test_closed_connection_drops_unsent_output(void **state)
     env_run_once(env, false);
     assert_int_equal(written.size, sent);
     assert_int_equal(connection.unsent_bytes, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_small_output_is_sent_in_one_write),
-        TEST(test_large_output_is_split_across_loop_iterations),
-        TEST(test_output_queued_during_a_write_stays_in_order),
-        TEST(test_closed_connection_drops_unsent_output),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

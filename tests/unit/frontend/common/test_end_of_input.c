@@ -11,12 +11,10 @@
 #include "tests/unit/support/protocols/nats_client.h"
 #include <errno.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     WAIT_MS = 20000,
@@ -63,6 +61,8 @@ static int tear_down_node(void **state)
     client_close(&observer);
     return local_nodes_tear_down(state);
 }
+
+GROUP_FIXTURE(set_up_node, tear_down_node);
 
 /* ---- requests ---- */
 
@@ -237,9 +237,8 @@ static unsigned count_native_responses(uint16_t type)
 
 /* ---- tests ---- */
 
-static void test_kafka_requests_queued_behind_metadata_are_served_after_disconnect(void **state)
+TEST(test_kafka_requests_queued_behind_metadata_are_served_after_disconnect)
 {
-    (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         add_kafka_metadata();
         add_kafka_produces(1, 0);
@@ -248,9 +247,8 @@ static void test_kafka_requests_queued_behind_metadata_are_served_after_disconne
     }
 }
 
-static void test_kafka_requests_delayed_by_back_pressure_are_served_after_disconnect(void **state)
+TEST(test_kafka_requests_delayed_by_back_pressure_are_served_after_disconnect)
 {
-    (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         add_kafka_metadata();
         add_kafka_produces(PRODUCES, ACKS_ALL_REPLICAS);
@@ -259,9 +257,8 @@ static void test_kafka_requests_delayed_by_back_pressure_are_served_after_discon
     }
 }
 
-static void test_kafka_long_polls_and_joins_end_early_on_disconnect(void **state)
+TEST(test_kafka_long_polls_and_joins_end_early_on_disconnect)
 {
-    (void)state;
     find_leader(&observer, "__consumer_offsets", 0, 0);
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         add_kafka_long_poll();
@@ -274,9 +271,8 @@ static void test_kafka_long_polls_and_joins_end_early_on_disconnect(void **state
     }
 }
 
-static void test_kafka_join_takes_effect_even_if_client_has_disconnected(void **state)
+TEST(test_kafka_join_takes_effect_even_if_client_has_disconnected)
 {
-    (void)state;
     find_leader(&observer, "__consumer_offsets", 0, 0);
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         double members = local_nodes_metric(&cluster, 0, "flotilla_group_members");
@@ -289,10 +285,9 @@ static void test_kafka_join_takes_effect_even_if_client_has_disconnected(void **
     }
 }
 
-static void test_kafka_requests_before_bad_or_partial_frame_are_served(void **state)
+TEST(test_kafka_requests_before_bad_or_partial_frame_are_served)
 {
     static const char *const tails[] = {"\xff\xff\xff\xff", "\0\0\1\0"};
-    (void)state;
     for (unsigned i = 0; i < 2; i++) {
         add_kafka_metadata();
         add_kafka_produces(1, ACKS_ALL_REPLICAS);
@@ -302,9 +297,8 @@ static void test_kafka_requests_before_bad_or_partial_frame_are_served(void **st
     }
 }
 
-static void test_native_requests_delayed_by_back_pressure_are_served_after_disconnect(void **state)
+TEST(test_native_requests_delayed_by_back_pressure_are_served_after_disconnect)
 {
-    (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         add_native_hello();
         add_native_produces(PRODUCES);
@@ -313,19 +307,17 @@ static void test_native_requests_delayed_by_back_pressure_are_served_after_disco
     }
 }
 
-static void test_native_long_poll_ends_early_on_half_close(void **state)
+TEST(test_native_long_poll_ends_early_on_half_close)
 {
-    (void)state;
     add_native_hello();
     add_native_long_poll();
     send_native(HALF_CLOSE);
     assert_int_equal(count_native_responses(FRAME_FETCH), 1);
 }
 
-static void test_native_requests_before_bad_frame_get_responses(void **state)
+TEST(test_native_requests_before_bad_frame_get_responses)
 {
     static const unsigned char bad[FRAME_HEAD_SIZE] = {0xff, 0xff, 0xff, 0xff};
-    (void)state;
     add_native_hello();
     add_native_produces(1);
     bytes_append(&requests, bad, sizeof(bad));
@@ -361,14 +353,13 @@ static bool has_request(void *data)
     return !has_no_request(data);
 }
 
-static void test_throttled_kafka_requests_are_served_at_quota_rate_after_disconnect(void **state)
+TEST(test_throttled_kafka_requests_are_served_at_quota_rate_after_disconnect)
 {
     enum { COUNT = 50, ALL_MS = 120000 };
     struct local_nodes simulated;
     struct kafka_client c;
     struct client reader;
     uint8_t id[16];
-    (void)state;
     local_nodes_open_simulated(&simulated, 1, 1, low_quota);
     local_nodes_connect(&simulated, 0, &reader);
     create_topic(&reader, "orders", 1, 1, id);
@@ -444,25 +435,22 @@ static int64_t produce_large_and_disconnect(int16_t kafka_version, int16_t acks)
     return next_offset / RECORDS;
 }
 
-static void test_kafka_records_without_acks_outlast_long_quota_wait_after_disconnect(void **state)
+TEST(test_kafka_records_without_acks_outlast_long_quota_wait_after_disconnect)
 {
-    (void)state;
     assert_int_equal(produce_large_and_disconnect(7, 0), LARGE_COUNT);
     assert_int_equal(produce_large_and_disconnect(9, 0), LARGE_COUNT);
     /* This producer has seen its requests fail, and its retries must not queue behind them. */
     assert_in_range(produce_large_and_disconnect(9, ACKS_ALL_REPLICAS), 1, LARGE_COUNT - 1);
 }
 
-static void test_native_records_without_acks_outlast_long_quota_wait_after_disconnect(void **state)
+TEST(test_native_records_without_acks_outlast_long_quota_wait_after_disconnect)
 {
-    (void)state;
     assert_int_equal(produce_large_and_disconnect(0, 0), LARGE_COUNT);
 }
 
-static void test_amqp_messages_without_confirms_outlast_long_quota_wait_after_disconnect(void **state)
+TEST(test_amqp_messages_without_confirms_outlast_long_quota_wait_after_disconnect)
 {
     static struct amqp_node n;
-    (void)state;
     amqp_node_open(&n, 1, low_quota);
     /* A heartbeat that cannot be sent shows the node that the client is gone. */
     amqp_node_reconnect(&n, &n.client, &(struct amqp_client_options){.heartbeat_s = 2});
@@ -477,11 +465,10 @@ static void test_amqp_messages_without_confirms_outlast_long_quota_wait_after_di
 }
 
 #if HAS_NATS
-static void test_nats_messages_outlast_long_quota_wait_after_disconnect(void **state)
+TEST(test_nats_messages_outlast_long_quota_wait_after_disconnect)
 {
     static struct nats_client publisher, subscriber;
     struct local_nodes simulated;
-    (void)state;
     local_nodes_open_simulated(&simulated, 1, 1, low_quota);
     nats_client_open(&subscriber, &simulated, 0, NULL);
     nats_client_send(&subscriber, "SUB a 1\r\n");
@@ -504,14 +491,13 @@ static void test_nats_messages_outlast_long_quota_wait_after_disconnect(void **s
 }
 #endif
 
-static void test_closed_connection_with_stalled_request_is_released(void **state)
+TEST(test_closed_connection_with_stalled_request_is_released)
 {
     enum { TIMEOUT_MS = 3 * CONNECTION_STALL_TIMEOUT_MS };
     struct kafka_create_topics_request_topic topic = kafka_create_topics_request_topic_default;
     struct kafka_create_topics_request request = kafka_create_topics_request_default;
     struct local_nodes simulated;
     struct kafka_client c;
-    (void)state;
     topic.name = kafka_string_of("without-quorum");
     topic.num_partitions = topic.replication_factor = 1;
     SET_ITEMS(request.topics, &topic, 1);
@@ -527,27 +513,4 @@ static void test_closed_connection_with_stalled_request_is_released(void **state
     assert_true(has_request(&simulated));
     run_until(simulated.env, has_no_request, &simulated, TIMEOUT_MS);
     local_nodes_close(&simulated);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_kafka_requests_queued_behind_metadata_are_served_after_disconnect),
-        cmocka_unit_test(test_kafka_requests_delayed_by_back_pressure_are_served_after_disconnect),
-        cmocka_unit_test(test_kafka_long_polls_and_joins_end_early_on_disconnect),
-        cmocka_unit_test(test_kafka_join_takes_effect_even_if_client_has_disconnected),
-        cmocka_unit_test(test_kafka_requests_before_bad_or_partial_frame_are_served),
-        cmocka_unit_test(test_native_requests_delayed_by_back_pressure_are_served_after_disconnect),
-        cmocka_unit_test(test_native_long_poll_ends_early_on_half_close),
-        cmocka_unit_test(test_native_requests_before_bad_frame_get_responses),
-        cmocka_unit_test(test_throttled_kafka_requests_are_served_at_quota_rate_after_disconnect),
-        cmocka_unit_test(test_kafka_records_without_acks_outlast_long_quota_wait_after_disconnect),
-        cmocka_unit_test(test_native_records_without_acks_outlast_long_quota_wait_after_disconnect),
-        cmocka_unit_test(test_amqp_messages_without_confirms_outlast_long_quota_wait_after_disconnect),
-#if HAS_NATS
-        cmocka_unit_test(test_nats_messages_outlast_long_quota_wait_after_disconnect),
-#endif
-        cmocka_unit_test(test_closed_connection_with_stalled_request_is_released),
-    };
-    return cmocka_run_group_tests(tests, set_up_node, tear_down_node);
 }

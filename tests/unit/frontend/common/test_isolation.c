@@ -7,13 +7,11 @@
 #include "proto/util/memory.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 42, FETCH_VERSION = 12, LIST_VERSION = 7, PRODUCERS = 4, WAIT_MS = 5000 };
 
@@ -79,6 +77,8 @@ static int teardown(void **state)
     client_close(&native);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(setup, teardown);
 
 /* ---- writing ---- */
 
@@ -226,9 +226,8 @@ static void assert_push(const char *offsets, int64_t next_offset)
 
 /* ---- tests ---- */
 
-static void test_kafka_produce_reports_verification_errors_by_version(void **state)
+TEST(test_kafka_produce_reports_verification_errors_by_version)
 {
-    (void)state;
     const struct {
         int status;
         int16_t version, error;
@@ -247,9 +246,8 @@ static void test_kafka_produce_reports_verification_errors_by_version(void **sta
     }
 }
 
-static void test_kafka_fetch_lists_aborts_of_its_range_by_first_offset(void **state)
+TEST(test_kafka_fetch_lists_aborts_of_its_range_by_first_offset)
 {
-    (void)state;
     write_history();
     const struct kafka_fetch_response_partition *p =
         await_fetch(send_fetch(1, 0, 1 << 20, 0), "0 1 2 3 4 5 ");
@@ -287,9 +285,8 @@ static int continue_response(int64_t marker_offset)
     return status;
 }
 
-static void test_response_ends_if_compaction_has_removed_a_listed_marker(void **state)
+TEST(test_response_ends_if_compaction_has_removed_a_listed_marker)
 {
-    (void)state;
     write_history();
     log_set_cleaning(raft_group_log(partition_group(partition)),
                      (struct log_cleaning){.cleaned_offset = 6, .horizon_offset = 6});
@@ -297,9 +294,8 @@ static void test_response_ends_if_compaction_has_removed_a_listed_marker(void **
     assert_int_equal(continue_response(2), ERR_OFFSET_NOT_AVAILABLE); /* There is no marker at 2. */
 }
 
-static void test_kafka_fetch_waits_for_the_last_stable_offset_without_reading(void **state)
+TEST(test_kafka_fetch_waits_for_the_last_stable_offset_without_reading)
 {
-    (void)state;
     write_record(1);
     int32_t correlation = send_fetch(1, 0, 1 << 20, WAIT_MS);
     uint64_t started_ms = env_now_ms(cluster.env);
@@ -311,9 +307,8 @@ static void test_kafka_fetch_waits_for_the_last_stable_offset_without_reading(vo
     assert_true(env_now_ms(cluster.env) - started_ms < WAIT_MS);
 }
 
-static void test_kafka_list_offsets_ends_at_the_last_stable_offset(void **state)
+TEST(test_kafka_list_offsets_ends_at_the_last_stable_offset)
 {
-    (void)state;
     write_record(1);
     assert_int_equal(kafka_offset(1, -1), 0);
     assert_int_equal(kafka_offset(0, -1), 1);
@@ -321,9 +316,8 @@ static void test_kafka_list_offsets_ends_at_the_last_stable_offset(void **state)
     assert_int_equal(kafka_offset(0, 1000), 0);
 }
 
-static void test_native_fetch_hides_markers_and_by_default_undecided_and_aborted_batches(void **state)
+TEST(test_native_fetch_hides_markers_and_by_default_undecided_and_aborted_batches)
 {
-    (void)state;
     write_history();
     assert_native_fetch(false, 0, "1 ", 6, 6);
     assert_native_fetch(false, 2, "", 6, 6);
@@ -331,9 +325,8 @@ static void test_native_fetch_hides_markers_and_by_default_undecided_and_aborted
     assert_native_fetch(true, 0, "0 1 2 6 ", 7, 7);
 }
 
-static void test_native_fetch_from_a_file_returns_many_small_transactions(void **state)
+TEST(test_native_fetch_from_a_file_returns_many_small_transactions)
 {
-    (void)state;
     enum { TRANSACTIONS = 300 };
     char expected[4096] = "";
     size_t used = 0;
@@ -349,9 +342,8 @@ static void test_native_fetch_from_a_file_returns_many_small_transactions(void *
     assert_true(local_nodes_metric(&cluster, 0, "flotilla_fetches_total") == 2);
 }
 
-static void test_subscription_passes_hidden_batches(void **state)
+TEST(test_subscription_passes_hidden_batches)
 {
-    (void)state;
     write_history();
     Flotilla__SubscribeRequest request = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
     request.subscription = 1;
@@ -364,20 +356,4 @@ static void test_subscription_passes_hidden_batches(void **state)
     write_record(2);
     end_transaction(2, true);
     assert_push("8 ", 10);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(test_kafka_produce_reports_verification_errors_by_version),
-        TEST(test_kafka_fetch_lists_aborts_of_its_range_by_first_offset),
-        TEST(test_response_ends_if_compaction_has_removed_a_listed_marker),
-        TEST(test_kafka_fetch_waits_for_the_last_stable_offset_without_reading),
-        TEST(test_kafka_list_offsets_ends_at_the_last_stable_offset),
-        TEST(test_native_fetch_hides_markers_and_by_default_undecided_and_aborted_batches),
-        TEST(test_native_fetch_from_a_file_returns_many_small_transactions),
-        TEST(test_subscription_passes_hidden_batches),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

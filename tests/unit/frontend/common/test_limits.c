@@ -2,12 +2,10 @@
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void limit(struct node_config *config)
 {
@@ -24,7 +22,9 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_connection_over_max_connections_is_rejected(void **state)
+GROUP_FIXTURE(set_up, local_nodes_tear_down);
+
+TEST(test_connection_over_max_connections_is_rejected)
 {
     struct local_nodes *cluster = *state;
     struct client a, b, rejected;
@@ -53,7 +53,7 @@ static bool all_sent(void *data)
 }
 
 /* Each frame is larger than the limit that all partial frames share. */
-static void test_frames_over_memory_limit_are_all_received(void **state)
+TEST(test_frames_over_memory_limit_are_all_received)
 {
     struct local_nodes *cluster = *state;
     enum { MIB = 1024 * 1024, FRAME = 24 * MIB, FIRST_PART = 6 * MIB };
@@ -75,7 +75,7 @@ static void test_frames_over_memory_limit_are_all_received(void **state)
 
 /* The node pauses a connection whose client does not read, serves other clients in the meantime, and resumes
  * without losing a request. */
-static void test_client_that_stops_reading_is_paused_and_resumed(void **state)
+TEST(test_client_that_stops_reading_is_paused_and_resumed)
 {
     struct local_nodes *cluster = *state;
     enum { FETCHES = 400 };
@@ -171,14 +171,14 @@ static void assert_unsent_responses_are_limited(struct local_nodes *cluster, uin
     assert_in_range(a.peak_unsent_bytes, 0, cluster->configs[0].connection_bytes + RESPONSE_BYTES_MAX);
 }
 
-static void test_pipelined_fetch_offsets_stay_within_memory_limit(void **state)
+TEST(test_pipelined_fetch_offsets_stay_within_memory_limit)
 {
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
     request.group = (char *)(uintptr_t) "much";
     assert_unsent_responses_are_limited(*state, FRAME_FETCH_OFFSETS, &request.base);
 }
 
-static void test_pipelined_describe_group_stays_within_memory_limit(void **state)
+TEST(test_pipelined_describe_group_stays_within_memory_limit)
 {
     Flotilla__CallRequest request = FLOTILLA__CALL_REQUEST__INIT;
     request.operation = (char[]){"getGroup"};
@@ -187,7 +187,7 @@ static void test_pipelined_describe_group_stays_within_memory_limit(void **state
 }
 
 /* A fetch returns a complete batch even if the batch exceeds max_bytes. */
-static void test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit(void **state)
+TEST(test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit)
 {
     struct client c;
     uint8_t id[16];
@@ -199,17 +199,4 @@ static void test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit
     request.topic_id = topic_id_field(id);
     request.max_bytes = 1;
     assert_unsent_responses_are_limited(*state, FRAME_FETCH, &request.base);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_connection_over_max_connections_is_rejected),
-        cmocka_unit_test(test_frames_over_memory_limit_are_all_received),
-        cmocka_unit_test(test_client_that_stops_reading_is_paused_and_resumed),
-        cmocka_unit_test(test_pipelined_fetch_offsets_stay_within_memory_limit),
-        cmocka_unit_test(test_pipelined_describe_group_stays_within_memory_limit),
-        cmocka_unit_test(test_pipelined_fetches_of_oversized_batches_stay_within_memory_limit),
-    };
-    return cmocka_run_group_tests(tests, set_up, local_nodes_tear_down);
 }

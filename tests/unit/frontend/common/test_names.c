@@ -7,7 +7,6 @@
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"
 #include "tests/unit/monitoring_of.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/amqp_client.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/nats_client.h"
@@ -18,6 +17,8 @@
 #endif
 #if HAS_PULSAR
 #include "tests/unit/support/protocols/pulsar_client.h"
+
+#include "tests/runner/c_test.h"
 #endif
 
 #define CHANGE(...) assert_int_equal(client_run(&admin, NULL, __VA_ARGS__), 0)
@@ -27,24 +28,24 @@ static struct client admin, native;
 static uint64_t outage_ms;
 static struct env_timer heal_timer;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(cluster, 1, 3, local_nodes_enable_protocols);
     local_nodes_connect(cluster, 0, &native);
     local_nodes_connect(cluster, 1, &admin);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     sim_heal_all(cluster->sim);
     client_close(&admin);
     client_close(&native);
     local_nodes_close(cluster);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* ---- each protocol ---- */
 
@@ -204,32 +205,28 @@ static void expect_of_each_protocol(bool sees_change)
     }
 }
 
-static void test_each_protocol_on_a_node_that_lags_briefly_sees_the_change(void **state)
+TEST(test_each_protocol_on_a_node_that_lags_briefly_sees_the_change)
 {
-    (void)state;
     outage_ms = 20;
     expect_of_each_protocol(true);
 }
 
-static void test_each_protocol_on_a_node_that_is_cut_off_sees_the_change(void **state)
+TEST(test_each_protocol_on_a_node_that_is_cut_off_sees_the_change)
 {
-    (void)state;
     outage_ms = NAMES_PREFERRED_WAIT_MS + 200;
     expect_of_each_protocol(true);
 }
 
-static void test_each_protocol_without_the_gate_misses_the_change(void **state)
+TEST(test_each_protocol_without_the_gate_misses_the_change)
 {
-    (void)state;
     outage_ms = 20;
     cluster->env->sabotage = SABOTAGE_NAMES_UNGATED;
     expect_of_each_protocol(false);
 }
 
 #if HAS_AMQP1
-static void test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue(void **state)
+TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue)
 {
-    (void)state;
     struct amqp1_client c = {0};
     amqp1_client_connect(&c, cluster->env, node_amqp_port(cluster->nodes[0]), NULL);
     outage_ms = NAMES_PREFERRED_WAIT_MS + 200;
@@ -271,9 +268,8 @@ static bool names_definition(const struct api_operation *o)
     return false;
 }
 
-static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
+TEST(test_each_operation_without_a_majority_obeys_its_gate)
 {
-    (void)state;
     struct session session;
     session_init_internal(&session, &cluster->nodes[0]->service.sessions);
     lose_majority();
@@ -296,9 +292,8 @@ static void test_each_operation_without_a_majority_obeys_its_gate(void **state)
     assert_int_equal(client_run(&native, NULL, "getCluster", "{}"), 0);
 }
 
-static void test_read_without_a_majority_fails_within_its_timeout(void **state)
+TEST(test_read_without_a_majority_fails_within_its_timeout)
 {
-    (void)state;
     enum { TIMEOUT_MS = 4000 };
     struct session session;
     struct error reason;
@@ -323,9 +318,8 @@ static void on_waited(struct name_wait *wait, int status)
     assert_int_equal(status, ERR_LEADER_NOT_AVAILABLE);
 }
 
-static void test_wait_on_a_busy_node_ends_on_time(void **state)
+TEST(test_wait_on_a_busy_node_ends_on_time)
 {
-    (void)state;
     struct name_wait wait = {.timeout_ms = 900};
     lose_majority();
     run_loop_for(cluster->env, 6000);
@@ -367,9 +361,8 @@ static void assert_causes(const struct api_operation *o, unsigned expected)
         fail_msg("%s names the missing majority %u times", o->id, count);
 }
 
-static void test_each_operation_without_a_majority_names_the_cause_once(void **state)
+TEST(test_each_operation_without_a_majority_names_the_cause_once)
 {
-    (void)state;
     (void)find_leader(&native, "__consumer_offsets", 0, 0);
     lose_majority();
     run_loop_for(cluster->env, 6000);
@@ -382,9 +375,8 @@ static void test_each_operation_without_a_majority_names_the_cause_once(void **s
     }
 }
 
-static void test_partition_with_its_own_majority_pauses_once(void **state)
+TEST(test_partition_with_its_own_majority_pauses_once)
 {
-    (void)state;
     enum { BATCHES = 50 };
     uint8_t id[16];
     uint32_t partition = 0;
@@ -404,9 +396,8 @@ static void test_partition_with_its_own_majority_pauses_once(void **state)
     assert_in_range(paused_ms, NAMES_BRIEF_WAIT_MS, NAMES_BRIEF_WAIT_MS + 100);
 }
 
-static void test_native_client_whose_ping_waits_gets_keepalives(void **state)
+TEST(test_native_client_whose_ping_waits_gets_keepalives)
 {
-    (void)state;
     const struct server *s = &cluster->nodes[0]->server;
     struct connection *c = LIST_ITEM(list_first(&s->connections), struct connection, node);
     native_connection_of(c)->keepalive_ms = NAMES_BRIEF_WAIT_MS / 5;
@@ -420,9 +411,8 @@ static void test_native_client_whose_ping_waits_gets_keepalives(void **state)
 }
 
 /* The second client finds the topic while the first one still waits for the lease of the late node. */
-static void test_repeated_creation_of_a_topic_waits_like_the_first(void **state)
+TEST(test_repeated_creation_of_a_topic_waits_like_the_first)
 {
-    (void)state;
     run_loop_for(cluster->env, 2000);
     unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1, late = controller == 0 ? 2 : 0;
     const struct service *s = &cluster->nodes[late]->service;
@@ -433,26 +423,4 @@ static void test_repeated_creation_of_a_topic_waits_like_the_first(void **state)
     run_loop_for(cluster->env, 100);
     assert_int_equal(client_run(&admin, NULL, "createTopic", "{'name': 't'}"), ERR_TOPIC_EXISTS);
     assert_false(names_are_current(s));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_each_protocol_on_a_node_that_lags_briefly_sees_the_change),
-        TEST(test_each_protocol_on_a_node_that_is_cut_off_sees_the_change),
-        TEST(test_each_protocol_without_the_gate_misses_the_change),
-#if HAS_AMQP1
-        TEST(test_amqp1_receiver_on_a_node_that_is_cut_off_gets_the_new_queue),
-#endif
-        TEST(test_each_operation_without_a_majority_obeys_its_gate),
-        TEST(test_read_without_a_majority_fails_within_its_timeout),
-        TEST(test_wait_on_a_busy_node_ends_on_time),
-        TEST(test_each_operation_without_a_majority_names_the_cause_once),
-        TEST(test_partition_with_its_own_majority_pauses_once),
-        TEST(test_native_client_whose_ping_waits_gets_keepalives),
-        TEST(test_repeated_creation_of_a_topic_waits_like_the_first),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,11 @@
 #include "node/frontend/native/dispatch.h"
 #include "proto/util/units.h"
 #include "tests/built_protocols.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 #include "tests/unit/support/protocols/nats_client.h"
+
+#include "tests/runner/c_test.h"
 
 enum { SHORT_MS = 6000, LONG_MS = 16000, HUNG_MS = 90000 };
 
@@ -48,9 +49,8 @@ static void start(unsigned count)
     run_loop_for(cluster->env, 1000);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
 #if HAS_NATS
     nats_client_close(&nats);
 #endif
@@ -60,6 +60,8 @@ static int tear_down(void **state)
     amqp_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static void expect_connected_after(uint64_t ms)
 {
@@ -115,9 +117,8 @@ static void expect_recovery(void)
 #endif
 }
 
-static void test_isolated_node_dismisses_clients_until_it_rejoins(void **state)
+TEST(test_isolated_node_dismisses_clients_until_it_rejoins)
 {
-    (void)state;
     start(3);
     sim_host_isolate(cluster->hosts[0]);
     expect_connected_after(SHORT_MS);
@@ -130,9 +131,8 @@ static void test_isolated_node_dismisses_clients_until_it_rejoins(void **state)
     expect_recovery();
 }
 
-static void test_deposed_controller_with_hung_disk_keeps_its_clients(void **state)
+TEST(test_deposed_controller_with_hung_disk_keeps_its_clients)
 {
-    (void)state;
     start(3);
     /* A follower applies the metadata from memory, but a controller cannot replace a write that hangs. */
     for (uint32_t id; (id = cluster_controller(cluster->nodes[0]->cluster)) != 1;) {
@@ -154,9 +154,8 @@ static void test_deposed_controller_with_hung_disk_keeps_its_clients(void **stat
 }
 
 /* The node learns of new voters only from its own log, and gets no routing lease without them. */
-static void test_node_with_stalled_disk_dismisses_clients_until_it_recovers(void **state)
+TEST(test_node_with_stalled_disk_dismisses_clients_until_it_recovers)
 {
-    (void)state;
     start(5);
     sim_disk_latency(cluster->hosts[0], HUNG_MS * NS_PER_MS, HUNG_MS * NS_PER_MS);
     expect_connected_after(SHORT_MS);
@@ -170,32 +169,18 @@ static void test_node_with_stalled_disk_dismisses_clients_until_it_recovers(void
     expect_recovery();
 }
 
-static void test_clients_stay_if_the_other_nodes_have_exited(void **state)
+TEST(test_clients_stay_if_the_other_nodes_have_exited)
 {
-    (void)state;
     start(3);
     local_nodes_stop_node(cluster, 1, false);
     local_nodes_stop_node(cluster, 2, false);
     expect_connected_after(2 * LONG_MS);
 }
 
-static void test_clients_stay_if_the_other_node_is_no_majority(void **state)
+TEST(test_clients_stay_if_the_other_node_is_no_majority)
 {
-    (void)state;
     start(2);
     sim_host_isolate(cluster->hosts[0]);
     expect_connected_after(2 * LONG_MS);
     sim_heal_all(cluster->sim);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_isolated_node_dismisses_clients_until_it_rejoins, tear_down),
-        cmocka_unit_test_teardown(test_deposed_controller_with_hung_disk_keeps_its_clients, tear_down),
-        cmocka_unit_test_teardown(test_node_with_stalled_disk_dismisses_clients_until_it_recovers, tear_down),
-        cmocka_unit_test_teardown(test_clients_stay_if_the_other_nodes_have_exited, tear_down),
-        cmocka_unit_test_teardown(test_clients_stay_if_the_other_node_is_no_majority, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,12 +5,10 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     MAX_CONNECTIONS = 80,
@@ -34,6 +32,8 @@ static int set_up(void **state)
     local_nodes_open_with_users(*state = &cluster, 1, 1, users, adjust);
     return 0;
 }
+
+TEST_FIXTURE(set_up, local_nodes_tear_down);
 
 /* The memory for clients limits the connections before their login. */
 static void fit_burst(struct node_config *config)
@@ -64,7 +64,7 @@ static void assert_closed_soon(struct kafka_client *c)
 /* ---- one connection ---- */
 
 /* Lesson: the broker allocated the size that a client announced before its login. */
-static void test_large_frame_closes_before_login_and_is_accepted_after(void **state)
+TEST(test_large_frame_closes_before_login_and_is_accepted_after)
 {
     enum { SIZE = PRELOGIN_FRAME_MAX_SIZE + 1 };
     struct local_nodes *cluster = *state;
@@ -90,7 +90,7 @@ static void test_large_frame_closes_before_login_and_is_accepted_after(void **st
 }
 
 /* Lesson: compressed data was expanded before the login. Only the handler of Produce decompresses. */
-static void test_no_other_kafka_api_is_decoded_before_login(void **state)
+TEST(test_no_other_kafka_api_is_decoded_before_login)
 {
     struct local_nodes *cluster = *state;
     for (size_t i = 0; i < kafka_api_count(); i++) {
@@ -114,7 +114,7 @@ static void test_no_other_kafka_api_is_decoded_before_login(void **state)
 }
 
 /* Lesson: a small message decoded to a large one. Each unknown field takes 2 bytes here, and 50 in memory. */
-static void test_message_that_expands_is_rejected_before_login(void **state)
+TEST(test_message_that_expands_is_rejected_before_login)
 {
     enum { HEADER_SIZE = 60000 };
     struct local_nodes *cluster = *state;
@@ -132,7 +132,7 @@ static void test_message_that_expands_is_rejected_before_login(void **state)
     client_close(&c);
 }
 
-static void test_pipelined_requests_close_before_output_piles_up(void **state)
+TEST(test_pipelined_requests_close_before_output_piles_up)
 {
     struct kafka_client c;
     open_kafka(*state, &c);
@@ -144,7 +144,7 @@ static void test_pipelined_requests_close_before_output_piles_up(void **state)
 
 /* The frame limit once closed this connection, and the handling of the bad frame then started a timer in its
  * freed memory. */
-static void test_bad_frame_at_the_frame_limit_closes_only_once(void **state)
+TEST(test_bad_frame_at_the_frame_limit_closes_only_once)
 {
     static const unsigned char bad_length[4] = {0};
     struct local_nodes *cluster = *state;
@@ -158,7 +158,7 @@ static void test_bad_frame_at_the_frame_limit_closes_only_once(void **state)
     assert_int_equal(local_nodes_metric(cluster, 0, "flotilla_prelogin_closed_total{reason=\"excess\"}"), 0);
 }
 
-static void test_deadline_is_not_extended_by_activity_and_ends_with_login(void **state)
+TEST(test_deadline_is_not_extended_by_activity_and_ends_with_login)
 {
     struct local_nodes *cluster = *state;
     struct kafka_client silent, slow, logged_in;
@@ -238,7 +238,7 @@ static void assert_new_client_logs_in(struct local_nodes *cluster)
     kafka_client_close(&c);
 }
 
-static void test_flood_from_one_address_displaces_only_its_own_connections(void **state)
+TEST(test_flood_from_one_address_displaces_only_its_own_connections)
 {
     static struct crowd bystanders, flood;
     crowd_open(&bystanders, *state, "other", HOST_LIMIT);
@@ -248,7 +248,7 @@ static void test_flood_from_one_address_displaces_only_its_own_connections(void 
     assert_int_equal(crowd_close(&flood), HOST_LIMIT);
 }
 
-static void test_flood_from_many_addresses_spares_old_and_new_clients(void **state)
+TEST(test_flood_from_many_addresses_spares_old_and_new_clients)
 {
     static const char *const hosts[] = {"a", "b", "c", "d", "e", NULL};
     static struct crowd floods[6];
@@ -265,7 +265,7 @@ static void test_flood_from_many_addresses_spares_old_and_new_clients(void **sta
 }
 
 /* If every new connection displaced the oldest one, no client of a large burst would ever finish. */
-static void test_early_client_finishes_login_during_burst_from_its_address(void **state)
+TEST(test_early_client_finishes_login_during_burst_from_its_address)
 {
     static struct crowd burst;
     struct kafka_client early;
@@ -277,7 +277,8 @@ static void test_early_client_finishes_login_during_burst_from_its_address(void 
 }
 
 /* A client host that had to advance all logins in step could finish none of them before the deadline. */
-static void test_burst_from_one_address_is_served_gradually_and_newest_first(void **state)
+TEST_WITH(test_burst_from_one_address_is_served_gradually_and_newest_first, set_up_for_burst,
+          local_nodes_tear_down)
 {
     static const unsigned char api_versions[] = {0, 0, 0, 10, 0, KAFKA_API_API_VERSIONS, 0, 0, 0,
                                                  0, 0, 1, 0,  0};
@@ -293,7 +294,7 @@ static void test_burst_from_one_address_is_served_gradually_and_newest_first(voi
     assert_int_equal(crowd_close(&burst), BURST);
 }
 
-static void test_idle_connections_cannot_take_the_last_slots(void **state)
+TEST(test_idle_connections_cannot_take_the_last_slots)
 {
     enum { LOGGED_IN = MAX_CONNECTIONS - 10 };
     struct local_nodes *cluster = *state;
@@ -314,7 +315,7 @@ static void test_idle_connections_cannot_take_the_last_slots(void **state)
     }
 }
 
-static void test_partial_frames_hold_limited_memory(void **state)
+TEST(test_partial_frames_hold_limited_memory)
 {
     struct local_nodes *cluster = *state;
     static struct crowd crowd;
@@ -327,26 +328,4 @@ static void test_partial_frames_hold_limited_memory(void **state)
     assert_in_range(cluster->nodes[0]->server.pool.held_bytes, 1, CLIENTS_BYTES / 8);
     assert_new_client_logs_in(cluster);
     assert_int_equal(crowd_close(&crowd), CLIENTS_BYTES / 8 / PRELOGIN_FRAME_MAX_SIZE);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_large_frame_closes_before_login_and_is_accepted_after),
-        TEST(test_no_other_kafka_api_is_decoded_before_login),
-        TEST(test_message_that_expands_is_rejected_before_login),
-        TEST(test_pipelined_requests_close_before_output_piles_up),
-        TEST(test_bad_frame_at_the_frame_limit_closes_only_once),
-        TEST(test_deadline_is_not_extended_by_activity_and_ends_with_login),
-        TEST(test_flood_from_one_address_displaces_only_its_own_connections),
-        TEST(test_flood_from_many_addresses_spares_old_and_new_clients),
-        TEST(test_early_client_finishes_login_during_burst_from_its_address),
-        cmocka_unit_test_setup_teardown(test_burst_from_one_address_is_served_gradually_and_newest_first,
-                                        set_up_for_burst, local_nodes_tear_down),
-        TEST(test_idle_connections_cannot_take_the_last_slots),
-        TEST(test_partial_frames_hold_limited_memory),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

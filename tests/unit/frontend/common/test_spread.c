@@ -3,11 +3,9 @@
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CORES = 3, STREAMS_MAX = 64, STUCK_MS = 2 * (SPREAD_STUCK_TICKS + 1) * SPREAD_TICK_MS };
 
@@ -121,6 +119,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void on_connected(void *data, struct env_stream *stream, int status)
 {
     (void)data;
@@ -141,7 +141,7 @@ static void connect_clients(struct fixture *f, unsigned count)
     assert_int_equal((f)->cores[0].count * 10000 + (f)->cores[1].count * 100 + (f)->cores[2].count,          \
                      (a)*10000 + (b)*100 + (c))
 
-static void test_port_zero_is_one_port_that_no_other_can_bind(void **state)
+TEST(test_port_zero_is_one_port_that_no_other_can_bind)
 {
     struct fixture *f = *state;
     struct env_listener *listener;
@@ -151,7 +151,7 @@ static void test_port_zero_is_one_port_that_no_other_can_bind(void **state)
                      ERR_ADDRESS_IN_USE);
 }
 
-static void test_connection_goes_to_the_core_with_the_fewest(void **state)
+TEST(test_connection_goes_to_the_core_with_the_fewest)
 {
     struct fixture *f = *state;
     connect_clients(f, 3);
@@ -163,7 +163,7 @@ static void test_connection_goes_to_the_core_with_the_fewest(void **state)
     assert_counts(f, 11, 5, 11);
 }
 
-static void test_short_connections_take_turns(void **state)
+TEST(test_short_connections_take_turns)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < 2 * CORES; i++) {
@@ -173,7 +173,7 @@ static void test_short_connections_take_turns(void **state)
     }
 }
 
-static void test_core_that_is_not_ready_is_skipped_unless_none_is(void **state)
+TEST(test_core_that_is_not_ready_is_skipped_unless_none_is)
 {
     struct fixture *f = *state;
     f->cores[0].is_ready = false;
@@ -186,7 +186,7 @@ static void test_core_that_is_not_ready_is_skipped_unless_none_is(void **state)
     assert_counts(f, 5, 2, 2);
 }
 
-static void test_stuck_core_loses_its_inbox_and_returns_later(void **state)
+TEST(test_stuck_core_loses_its_inbox_and_returns_later)
 {
     struct fixture *f = *state;
     sim_loop_freeze(f->cores[1].env);
@@ -201,7 +201,7 @@ static void test_stuck_core_loses_its_inbox_and_returns_later(void **state)
     assert_counts(f, 4, 3, 4);
 }
 
-static void test_stopping_core_passes_its_inbox_on_and_can_start_again(void **state)
+TEST(test_stopping_core_passes_its_inbox_on_and_can_start_again)
 {
     struct fixture *f = *state;
     f->cores[2].is_full = true;
@@ -217,7 +217,7 @@ static void test_stopping_core_passes_its_inbox_on_and_can_start_again(void **st
     assert_counts(f, 4, 4, 4);
 }
 
-static void test_leave_waits_for_a_post_in_flight(void **state)
+TEST(test_leave_waits_for_a_post_in_flight)
 {
     struct fixture *f = *state;
     sim_loop_freeze(f->cores[1].env);
@@ -236,7 +236,7 @@ static void respond_from(struct core *c, uint64_t version)
     spread_note_response(c->member);
 }
 
-static void test_connection_waits_for_the_metadata_of_earlier_responses(void **state)
+TEST(test_connection_waits_for_the_metadata_of_earlier_responses)
 {
     struct fixture *f = *state;
     respond_from(&f->cores[1], 7);
@@ -253,7 +253,7 @@ static void on_waited(struct spread_wait *wait)
     container_of(wait, struct core, wait)->has_waited = true;
 }
 
-static void test_core_that_stays_behind_stops_waiting_and_is_skipped(void **state)
+TEST(test_core_that_stays_behind_stops_waiting_and_is_skipped)
 {
     struct fixture *f = *state;
     struct core *behind = &f->cores[2];
@@ -269,7 +269,7 @@ static void test_core_that_stays_behind_stops_waiting_and_is_skipped(void **stat
     assert_counts(f, 2, 2, 0);
 }
 
-static void test_wait_ends_when_a_restore_lowers_the_version(void **state)
+TEST(test_wait_ends_when_a_restore_lowers_the_version)
 {
     struct fixture *f = *state;
     struct core *waiter = &f->cores[0];
@@ -278,22 +278,4 @@ static void test_wait_ends_when_a_restore_lowers_the_version(void **state)
     stop_core(&f->cores[1]);
     run_ms(f, 2);
     assert_true(waiter->has_waited);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_port_zero_is_one_port_that_no_other_can_bind),
-        TEST(test_connection_goes_to_the_core_with_the_fewest),
-        TEST(test_short_connections_take_turns),
-        TEST(test_core_that_is_not_ready_is_skipped_unless_none_is),
-        TEST(test_stuck_core_loses_its_inbox_and_returns_later),
-        TEST(test_stopping_core_passes_its_inbox_on_and_can_start_again),
-        TEST(test_leave_waits_for_a_post_in_flight),
-        TEST(test_connection_waits_for_the_metadata_of_earlier_responses),
-        TEST(test_core_that_stays_behind_stops_waiting_and_is_skipped),
-        TEST(test_wait_ends_when_a_restore_lowers_the_version),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

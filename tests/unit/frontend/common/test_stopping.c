@@ -5,9 +5,10 @@
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
 #include "node/frontend/common/connection.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/wire.h"
+
+#include "tests/runner/c_test.h"
 
 enum { TRANSIT_MS = 20 };
 
@@ -70,10 +71,9 @@ static bool client_reads_the_end(const char *name, enum sabotage sabotage)
     return has_ended;
 }
 
-static void test_client_reads_the_end_as_soon_as_its_input_is_discarded(void **state)
+TEST(test_client_reads_the_end_as_soon_as_its_input_is_discarded)
 {
     unsigned checked = 0;
-    (void)state;
     for (const struct frontend *const *f = built_frontends; *f != NULL; f++) {
         if ((*f)->connections != NULL && (*f)->protocol != NULL) {
             const char *name = (*f)->protocol->name;
@@ -84,12 +84,4 @@ static void test_client_reads_the_end_as_soon_as_its_input_is_discarded(void **s
         }
     }
     assert_true(checked > 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_client_reads_the_end_as_soon_as_its_input_is_discarded),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

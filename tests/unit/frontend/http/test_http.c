@@ -7,14 +7,12 @@
 #include "node/frontend/http/endpoints.h"
 #include <errno.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 struct fixture {
     struct env *env;
@@ -182,9 +180,8 @@ static void exchange(struct client *c, struct fixture *f, const char *text)
 
 #define CLOSE "Host: x\r\nConnection: close\r\n\r\n"
 
-static void test_get_and_head_return_the_handler_response(void **state)
+TEST(test_get_and_head_return_the_handler_response)
 {
-    (void)state;
     struct fixture f;
     struct client c;
     start(&f);
@@ -201,9 +198,8 @@ static void test_get_and_head_return_the_handler_response(void **state)
     stop(&f);
 }
 
-static void test_invalid_requests_do_not_reach_the_handler(void **state)
+TEST(test_invalid_requests_do_not_reach_the_handler)
 {
-    (void)state;
     struct fixture f;
     struct client c;
     start(&f);
@@ -215,9 +211,8 @@ static void test_invalid_requests_do_not_reach_the_handler(void **state)
 }
 
 /* Lesson: an HTTP API read request bodies of any size. */
-static void test_large_body_or_header_is_rejected(void **state)
+TEST(test_large_body_or_header_is_rejected)
 {
-    (void)state;
     static char text[40000];
     struct fixture f;
     struct client c;
@@ -251,9 +246,8 @@ static void assert_rejected(struct fixture *f, const char *path, const char *hea
 }
 
 /* Lesson: a stopping node sent plain text to the clients of the API, which failed to parse it. */
-static void test_rejection_without_the_handler_has_the_format_of_its_path(void **state)
+TEST(test_rejection_without_the_handler_has_the_format_of_its_path)
 {
-    (void)state;
     static const char *const formats[][2] = {{"/v1/queues", "application/problem+json"},
                                              {"/subjects", "\"error_code\""},
                                              {"/livez", "text/plain"}};
@@ -281,9 +275,8 @@ static void test_rejection_without_the_handler_has_the_format_of_its_path(void *
     await_stop(&f);
 }
 
-static void test_readyz_gives_no_reason_when_access_control_is_enforced(void **state)
+TEST(test_readyz_gives_no_reason_when_access_control_is_enforced)
 {
-    (void)state;
     struct endpoints e = {.access_control = ACCESS_ENFORCE, .api = &(struct api){0}};
     struct http_response response = {0};
     assert_true(endpoints_handle(&e, &(struct http_request){.path = "/readyz"}, &response));
@@ -329,21 +322,19 @@ static void assert_health_check_passes_after(const char *text, bool is_request)
     stop(&f);
 }
 
-static void test_health_check_passes_despite_idle_connections(void **state)
+TEST(test_health_check_passes_despite_idle_connections)
 {
-    (void)state;
     assert_health_check_passes_after("", false);
     assert_health_check_passes_after("GET / HTTP/1.1\r\nHo", false);
     assert_health_check_passes_after("GET / HTTP/1.1\r\nHost: x\r\n\r\n", true);
 }
 
-static void test_health_check_passes_despite_unread_responses(void **state)
+TEST(test_health_check_passes_despite_unread_responses)
 {
     static const char request[] = "GET /large HTTP/1.1\r\n" CLOSE;
     struct fixture f;
     struct client c;
     int sockets[2];
-    (void)state;
     start_with_limits(&f, 2, 0);
     struct sockaddr_in to = address_of(&f);
     for (unsigned i = 0; i < 2; i++) {
@@ -367,12 +358,11 @@ static void test_health_check_passes_despite_unread_responses(void **state)
 
 /* A waiting connection cannot give up its slot, so the last slot must be freed after each of its responses.
  */
-static void test_health_check_passes_despite_waiting_requests(void **state)
+TEST(test_health_check_passes_despite_waiting_requests)
 {
     enum { WAITING = 2, BELOW_IDLE_TIMEOUT_S = 20 };
     struct fixture f;
     struct client waiting[WAITING], probe;
-    (void)state;
     alarm(BELOW_IDLE_TIMEOUT_S);
     start_with_limits(&f, WAITING + 1, 0);
     for (unsigned i = 0; i < WAITING; i++)
@@ -394,9 +384,8 @@ static void test_health_check_passes_despite_waiting_requests(void **state)
     alarm(0);
 }
 
-static void test_response_built_in_steps_is_complete(void **state)
+TEST(test_response_built_in_steps_is_complete)
 {
-    (void)state;
     struct fixture f;
     struct client c;
     start(&f);
@@ -407,9 +396,8 @@ static void test_response_built_in_steps_is_complete(void **state)
 }
 
 /* An unread response counts against the memory limit until its client disconnects. */
-static void test_unread_response_counts_against_memory_limit(void **state)
+TEST(test_unread_response_counts_against_memory_limit)
 {
-    (void)state;
     static const char request[] = "GET /large HTTP/1.1\r\n" CLOSE;
     struct fixture f;
     struct client c;
@@ -430,9 +418,8 @@ static void test_unread_response_counts_against_memory_limit(void **state)
 
 /* Thousands of metrics are printed in several steps. The endpoint returns 503 if no memory is available for
  * them. */
-static void test_metrics_endpoint_returns_503_when_memory_limit_is_reached(void **state)
+TEST(test_metrics_endpoint_returns_503_when_memory_limit_is_reached)
 {
-    (void)state;
     enum { MANY = 2000 };
     static struct metric metric[MANY];
     struct metrics metrics;
@@ -455,9 +442,8 @@ static void test_metrics_endpoint_returns_503_when_memory_limit_is_reached(void 
     metrics_close(&metrics);
 }
 
-static void test_start_fails_on_used_port_or_unknown_host(void **state)
+TEST(test_start_fails_on_used_port_or_unknown_host)
 {
-    (void)state;
     struct fixture f;
     struct http *second;
     start(&f);
@@ -474,9 +460,8 @@ static void test_start_fails_on_used_port_or_unknown_host(void **state)
 }
 
 /* Clients that are idle or never finish their request do not delay the shutdown. */
-static void test_stop_closes_open_connections(void **state)
+TEST(test_stop_closes_open_connections)
 {
-    (void)state;
     struct fixture f;
     struct client half, idle;
     start(&f);
@@ -500,14 +485,13 @@ static void on_pause(struct env_timer *timer)
 }
 
 /* Each byte restarts libmicrohttpd's inactivity timeout, so only the deadline can end this connection. */
-static void test_connection_is_closed_if_its_request_never_ends(void **state)
+TEST(test_connection_is_closed_if_its_request_never_ends)
 {
     enum { BYTES_MAX = 200 };
     struct fixture f;
     struct client c;
     struct env_write writes[BYTES_MAX];
     struct env_timer pause = {0};
-    (void)state;
     start_with_limits(&f, 128, 100);
     client_open(&c, &f, "GET / HTTP/1.1\r\nX: ");
     while (c.write.cb == NULL)
@@ -526,12 +510,11 @@ static void test_connection_is_closed_if_its_request_never_ends(void **state)
     stop(&f);
 }
 
-static void test_user_with_many_costly_requests_does_not_delay_another(void **state)
+TEST(test_user_with_many_costly_requests_does_not_delay_another)
 {
     enum { COUNT = 16 };
     static struct client clients[COUNT];
     struct fixture f;
-    (void)state;
     start(&f);
     for (unsigned i = 0; i < COUNT - 1; i++)
         client_open(&clients[i], &f, "GET /as/heavy HTTP/1.1\r\n" CLOSE);
@@ -546,26 +529,4 @@ static void test_user_with_many_costly_requests_does_not_delay_another(void **st
     }
     assert_non_null(strstr(f.users, "lh"));
     stop(&f);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_get_and_head_return_the_handler_response),
-        cmocka_unit_test(test_invalid_requests_do_not_reach_the_handler),
-        cmocka_unit_test(test_large_body_or_header_is_rejected),
-        cmocka_unit_test(test_rejection_without_the_handler_has_the_format_of_its_path),
-        cmocka_unit_test(test_readyz_gives_no_reason_when_access_control_is_enforced),
-        cmocka_unit_test(test_health_check_passes_despite_idle_connections),
-        cmocka_unit_test(test_health_check_passes_despite_unread_responses),
-        cmocka_unit_test(test_health_check_passes_despite_waiting_requests),
-        cmocka_unit_test(test_response_built_in_steps_is_complete),
-        cmocka_unit_test(test_unread_response_counts_against_memory_limit),
-        cmocka_unit_test(test_metrics_endpoint_returns_503_when_memory_limit_is_reached),
-        cmocka_unit_test(test_start_fails_on_used_port_or_unknown_host),
-        cmocka_unit_test(test_connection_is_closed_if_its_request_never_ends),
-        cmocka_unit_test(test_user_with_many_costly_requests_does_not_delay_another),
-        cmocka_unit_test(test_stop_closes_open_connections),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -102,7 +102,7 @@ static void write_temporary(struct env *env, char path[CONFIG_PATH_SIZE], const 
     certificate_write_file(env, path, text);
 }
 
-static void test_handler_gets_same_name_as_other_listeners(void **state)
+TEST(test_handler_gets_same_name_as_other_listeners)
 {
     static const struct {
         enum certificate_user user;
@@ -118,7 +118,6 @@ static void test_handler_gets_same_name_as_other_listeners(void **state)
     struct metrics metrics;
     struct keyring *keyring;
     struct error error;
-    (void)state;
     certificate_create_authority(&ca, "ca");
     certificate_create(&server, &ca, &(struct certificate_options){0});
     certificate_create(&client, &ca,
@@ -148,9 +147,8 @@ static void test_handler_gets_same_name_as_other_listeners(void **state)
     env_destroy(env);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_handler_gets_same_name_as_other_listeners)};
     signal(SIGPIPE, SIG_IGN);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

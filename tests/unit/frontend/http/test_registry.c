@@ -3,11 +3,9 @@
 #include "node/app/node_internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/registry_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define REGISTER(subject, members) "POST /subjects/" subject "/versions {" members "}"
 #define INT                        "'schema':'`int`'"
@@ -31,10 +29,11 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, local_nodes_tear_down);
+
 /* Some tools read the global level as that of the empty subject. */
-static void test_path_may_end_with_a_slash(void **state)
+TEST(test_path_may_end_with_a_slash)
 {
-    (void)state;
     expect("GET /config/", 200, "BACKWARD");
     expect("POST /subjects/a/versions/ {" INT "}", 200, "'id':1");
     expect("GET /subjects/", 200, "['a']");
@@ -42,9 +41,8 @@ static void test_path_may_end_with_a_slash(void **state)
     expect("DELETE /config/", 405, "");
 }
 
-static void test_default_context_may_be_named(void **state)
+TEST(test_default_context_may_be_named)
 {
-    (void)state;
     expect(REGISTER(":.:a", RECORD("A", "`int`")), 200, "'id':1");
     expect(REGISTER("b", RECORD("B", "`A`") USING(REFERENCE("A", ":.:a"))), 200, "'id':2");
     expect("GET /subjects?subjectPrefix=:.:", 200, "['a','b']");
@@ -52,26 +50,23 @@ static void test_default_context_may_be_named(void **state)
     expect(REGISTER(":.other:a", INT), 42208, "contexts");
 }
 
-static void test_member_with_only_empty_members_counts_as_omitted(void **state)
+TEST(test_member_with_only_empty_members_counts_as_omitted)
 {
-    (void)state;
     expect(REGISTER("a", INT ",'metadata':{'tags':null,'properties':{}},'ruleSet':{'domainRules':[]}"), 200,
            "'id':1");
     expect(REGISTER("a", INT ",'metadata':{'properties':{'owner':'x'}}"), 400, "not supported");
 }
 
-static void test_avro_schema_may_be_reached_under_two_names(void **state)
+TEST(test_avro_schema_may_be_reached_under_two_names)
 {
-    (void)state;
     expect(REGISTER("a", RECORD("A", "`int`")), 200, "");
     expect(REGISTER("b", RECORD("B", "`A`") USING(REFERENCE("A", "a"))), 200, "");
     expect(REGISTER("c", RECORD("C", "[`A`,`B`]") USING(REFERENCE("B", "b") "," REFERENCE("a.avsc", "a"))),
            200, "");
 }
 
-static void test_soft_deleted_reference_stays_readable_but_takes_no_new_referrer(void **state)
+TEST(test_soft_deleted_reference_stays_readable_but_takes_no_new_referrer)
 {
-    (void)state;
     const char *referrer = REGISTER("b", RECORD("B", "`A`") USING(REFERENCE("A", "a")));
     expect(REGISTER("a", RECORD("A", "`int`")), 200, "");
     expect(referrer, 200, "");
@@ -82,26 +77,11 @@ static void test_soft_deleted_reference_stays_readable_but_takes_no_new_referrer
     expect(referrer, 42201, "soft-deleted");
 }
 
-static void test_normalize_does_not_change_which_schemas_are_equal(void **state)
+TEST(test_normalize_does_not_change_which_schemas_are_equal)
 {
-    (void)state;
 #define JSON(normalize, text)                                                                                \
     "POST /subjects/a/versions?normalize=" normalize " {'schemaType':'JSON','schema':'" text "'}"
     expect(JSON("true", "{`type`:`null`,`title`:`t`}"), 200, "'id':1");
     expect(JSON("false", "{ `type`: `null`, `title`: `t` }"), 200, "'id':1");
     expect(JSON("true", "{`title`:`t`,`type`:`null`}"), 200, "'id':2");
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_path_may_end_with_a_slash),
-        TEST(test_default_context_may_be_named),
-        TEST(test_member_with_only_empty_members_counts_as_omitted),
-        TEST(test_avro_schema_may_be_reached_under_two_names),
-        TEST(test_soft_deleted_reference_stays_readable_but_takes_no_new_referrer),
-        TEST(test_normalize_does_not_change_which_schemas_are_equal),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,6 +28,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, kafka_node_tear_down);
+
 static struct kafka_client *client_of(void **state)
 {
     return &((struct kafka_node *)*state)->client;
@@ -76,7 +78,7 @@ static bool is_set(void *flag)
     return *(bool *)flag;
 }
 
-static void test_acls_of_queues_are_invisible_to_kafka(void **state)
+TEST(test_acls_of_queues_are_invisible_to_kafka)
 {
     struct kafka_node *n = *state;
     struct node *node = n->cluster.nodes[0];
@@ -107,7 +109,7 @@ static void test_acls_of_queues_are_invisible_to_kafka(void **state)
     assert_int_equal(local_nodes_metric(&n->cluster, 0, "flotilla_acls"), COUNT(rules));
 }
 
-static void test_acls_are_described_by_resource_and_deleted_by_filter(void **state)
+TEST(test_acls_are_described_by_resource_and_deleted_by_filter)
 {
     struct kafka_client *c = client_of(state);
     struct kafka_describe_acls_request filter = any_acl();
@@ -129,7 +131,7 @@ static void test_acls_are_described_by_resource_and_deleted_by_filter(void **sta
     assert_kafka_string(found.resources.items[0].acls.items[0].principal, "Role:b");
 }
 
-static void test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value(void **state)
+TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value)
 {
     struct kafka_client *c = client_of(state);
     struct kafka_describe_acls_request filters[] = {any_acl(), any_acl()};
@@ -143,7 +145,7 @@ static void test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value(voi
     assert_int_equal(describe_acls(c, any_acl()).resources.count, 2);
 }
 
-static void test_filter_for_a_missing_feature_selects_nothing(void **state)
+TEST(test_filter_for_a_missing_feature_selects_nothing)
 {
     enum { LAST_RESOURCE = 7, LAST_OPERATION = 15 };
     struct kafka_client *c = client_of(state);
@@ -166,7 +168,7 @@ static void test_filter_for_a_missing_feature_selects_nothing(void **state)
     assert_int_equal(describe_acls(c, any_acl()).resources.count, 2);
 }
 
-static void test_change_is_a_policy_violation_above_a_limit(void **state)
+TEST(test_change_is_a_policy_violation_above_a_limit)
 {
     enum { RULES = ACLS_PER_CHANGE_MAX + 1 };
     struct kafka_create_acls_request_creation *rules = calloc(RULES, sizeof(*rules));
@@ -179,7 +181,8 @@ static void test_change_is_a_policy_violation_above_a_limit(void **state)
     assert_int_equal(response.results.items[0].error_code, KAFKA_ERR_POLICY_VIOLATION);
 }
 
-static void test_acl_request_fails_and_no_user_exists_with_access_control_off(void **state)
+TEST_WITH(test_acl_request_fails_and_no_user_exists_with_access_control_off, kafka_node_set_up,
+          kafka_node_tear_down)
 {
     kafka_client_ensure_topic(client_of(state), "ready");
     assert_int_equal(describe_acls(client_of(state), any_acl()).error_code, KAFKA_ERR_SECURITY_DISABLED);
@@ -197,7 +200,7 @@ static void test_acl_request_fails_and_no_user_exists_with_access_control_off(vo
 
 /* ---- users ---- */
 
-static void test_each_user_gets_one_result(void **state)
+TEST(test_each_user_gets_one_result)
 {
     static const unsigned char bytes[64] = {1};
     const struct kafka_bytes salt = {bytes, 16}, short_key = {bytes, 32}, long_key = {bytes, 64};
@@ -260,7 +263,7 @@ static struct kafka_describe_client_quotas_response find_quotas(struct kafka_cli
     return response;
 }
 
-static void test_quotas_are_selected_by_name_default_and_strictness(void **state)
+TEST(test_quotas_are_selected_by_name_default_and_strictness)
 {
     enum { NAME, DEFAULT, ANY };
     struct kafka_client *c = client_of(state);
@@ -283,7 +286,7 @@ static void test_quotas_are_selected_by_name_default_and_strictness(void **state
     assert_int_equal(find_quotas(c, NAME, "a", true).entries.count, 0);
 }
 
-static void test_quota_is_rejected_if_it_would_have_no_effect(void **state)
+TEST(test_quota_is_rejected_if_it_would_have_no_effect)
 {
     struct kafka_client *c = client_of(state);
     struct kafka_quota_entity_part parts[] = {{S("user"), S("a")}, {S("user"), S("b")}, {S("ip"), S("::1")}};
@@ -297,30 +300,11 @@ static void test_quota_is_rejected_if_it_would_have_no_effect(void **state)
     assert_int_equal(set_quota(c, parts + 2, 1, "producer_byte_rate", 1e6, false), KAFKA_ERR_INVALID_REQUEST);
 }
 
-static void test_removing_an_unsupported_quota_changes_nothing(void **state)
+TEST(test_removing_an_unsupported_quota_changes_nothing)
 {
     struct kafka_client *c = client_of(state);
     struct kafka_quota_entity_part user = {S("user"), S("a")};
     assert_int_equal(set_quota(c, &user, 1, "producer_byte_rate", 1e6, false), 0);
     assert_int_equal(set_quota(c, &user, 1, "request_percentage", 0, false), 0);
     assert_int_equal(find_quotas(c, 0, "a", true).entries.count, 1);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, kafka_node_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_acls_are_described_by_resource_and_deleted_by_filter),
-        TEST(test_acls_of_queues_are_invisible_to_kafka),
-        TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value),
-        TEST(test_filter_for_a_missing_feature_selects_nothing),
-        TEST(test_change_is_a_policy_violation_above_a_limit),
-        cmocka_unit_test_setup_teardown(test_acl_request_fails_and_no_user_exists_with_access_control_off,
-                                        kafka_node_set_up, kafka_node_tear_down),
-        TEST(test_each_user_gets_one_result),
-        TEST(test_quotas_are_selected_by_name_default_and_strictness),
-        TEST(test_quota_is_rejected_if_it_would_have_no_effect),
-        TEST(test_removing_an_unsupported_quota_changes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,12 +5,12 @@
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_describe_cluster_returns_brokers_and_controller(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_describe_cluster_returns_brokers_and_controller)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_cluster_request request = kafka_describe_cluster_request_default;
@@ -46,7 +46,7 @@ describe_partitions(struct kafka_node *n, int32_t limit,
     return response;
 }
 
-static void test_describe_topic_partitions_paginates_long_results(void **state)
+TEST(test_describe_topic_partitions_paginates_long_results)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_topic_partitions_request_cursor cursor = {kafka_string_of("b"), 1};
@@ -74,7 +74,7 @@ static void test_describe_topic_partitions_paginates_long_results(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "b"), 0);
 }
 
-static void test_describe_log_dirs_lists_existing_partitions(void **state)
+TEST(test_describe_log_dirs_lists_existing_partitions)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_log_dirs_request_topic topic = {kafka_string_of("dirs"), {(int32_t[]){1, 7}, 2}};
@@ -98,7 +98,7 @@ static void test_describe_log_dirs_lists_existing_partitions(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "dirs"), 0);
 }
 
-static void test_elect_leaders_reports_not_needed_when_preferred_replica_leads(void **state)
+TEST(test_elect_leaders_reports_not_needed_when_preferred_replica_leads)
 {
     struct kafka_node *n = *state;
     struct kafka_elect_leaders_request_topic topic = {kafka_string_of("elect"), {(int32_t[]){0, 9}, 2}};
@@ -125,7 +125,7 @@ static void test_elect_leaders_reports_not_needed_when_preferred_replica_leads(v
 }
 
 /* Every supported version of each administrative API responds to an empty request. */
-static void test_admin_apis_respond_at_every_version(void **state)
+TEST(test_admin_apis_respond_at_every_version)
 {
     struct kafka_node *n = *state;
     static const int16_t keys[] = {
@@ -193,9 +193,8 @@ static void assert_lists_all_topics(struct local_nodes *cluster, bool expected)
     assert_int_equal(gets_response(cluster, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, &describe), expected);
 }
 
-static void test_listing_all_topics_closes_connection_when_metadata_replica_has_failed(void **state)
+TEST(test_listing_all_topics_closes_connection_when_metadata_replica_has_failed)
 {
-    (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 3);
     fail_first_metadata_replica(&n.cluster);
@@ -210,9 +209,8 @@ static bool has_no_controller(void *data)
     return cluster_controller(data) == 0;
 }
 
-static void test_listing_all_topics_succeeds_without_controller(void **state)
+TEST(test_listing_all_topics_succeeds_without_controller)
 {
-    (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 3);
     local_nodes_stop_node(&n.cluster, 1, false);
@@ -225,9 +223,8 @@ static void test_listing_all_topics_succeeds_without_controller(void **state)
 
 /* The topic may have new partitions that this node has not seen, so the error must be retriable. It must not
  * be LEADER_NOT_AVAILABLE, which is fatal to the Java consumer. */
-static void test_fetch_of_unknown_partition_is_retriable_while_there_is_no_controller(void **state)
+TEST(test_fetch_of_unknown_partition_is_retriable_while_there_is_no_controller)
 {
-    (void)state;
     struct kafka_node n;
     struct kafka_fetch_request_partition partition = kafka_fetch_request_partition_default;
     struct kafka_fetch_request_topic topic = kafka_fetch_request_topic_default;
@@ -248,9 +245,8 @@ static void test_fetch_of_unknown_partition_is_retriable_while_there_is_no_contr
     local_nodes_close(&n.cluster);
 }
 
-static void test_single_node_lists_all_topics_even_if_metadata_replica_has_failed(void **state)
+TEST(test_single_node_lists_all_topics_even_if_metadata_replica_has_failed)
 {
-    (void)state;
     struct kafka_node n;
     open_with_a_topic(&n, 1);
     fail_first_metadata_replica(&n.cluster);
@@ -286,9 +282,8 @@ static int64_t committed_offset(struct kafka_client *c)
     return response.topics.items[0].partitions.items[0].committed_offset;
 }
 
-static void test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic(void **state)
+TEST(test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic)
 {
-    (void)state;
     struct kafka_node n;
     struct kafka_offset_delete_request_partition first = {0};
     struct kafka_offset_delete_request_topic topics[] = {{kafka_string_of("known"), {&first, 1}},
@@ -317,21 +312,4 @@ static void test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic
     assert_int_equal(committed_offset(&n.client), -1);
     kafka_client_close(&n.client);
     local_nodes_close(&n.cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_describe_cluster_returns_brokers_and_controller),
-        cmocka_unit_test(test_describe_topic_partitions_paginates_long_results),
-        cmocka_unit_test(test_describe_log_dirs_lists_existing_partitions),
-        cmocka_unit_test(test_elect_leaders_reports_not_needed_when_preferred_replica_leads),
-        cmocka_unit_test(test_admin_apis_respond_at_every_version),
-        cmocka_unit_test(test_listing_all_topics_closes_connection_when_metadata_replica_has_failed),
-        cmocka_unit_test(test_listing_all_topics_succeeds_without_controller),
-        cmocka_unit_test(test_fetch_of_unknown_partition_is_retriable_while_there_is_no_controller),
-        cmocka_unit_test(test_single_node_lists_all_topics_even_if_metadata_replica_has_failed),
-        cmocka_unit_test(test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -2,12 +2,12 @@
 #include "node/base/feature_level.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_api_versions_lists_only_its_own_versions_when_request_is_too_new(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_api_versions_lists_only_its_own_versions_when_request_is_too_new)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -26,7 +26,7 @@ static void test_api_versions_lists_only_its_own_versions_when_request_is_too_ne
     assert_int_equal(response.error_code, KAFKA_ERR_INVALID_REQUEST);
 }
 
-static void test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level(void **state)
+TEST(test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level)
 {
     struct kafka_node *n = *state;
     struct kafka_api_versions_request request = kafka_api_versions_request_default;
@@ -53,7 +53,7 @@ static void assert_closed_after(const struct kafka_node *n, const void *bytes, s
     kafka_client_close(&other);
 }
 
-static void test_malformed_request_closes_only_its_connection(void **state)
+TEST(test_malformed_request_closes_only_its_connection)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -73,14 +73,4 @@ static void test_malformed_request_closes_only_its_connection(void **state)
     /* The node still serves other connections. */
     kafka_client_call(c, KAFKA_API_API_VERSIONS, 0, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_NONE);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_api_versions_lists_only_its_own_versions_when_request_is_too_new),
-        cmocka_unit_test(test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level),
-        cmocka_unit_test(test_malformed_request_closes_only_its_connection),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

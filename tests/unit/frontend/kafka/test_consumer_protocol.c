@@ -3,13 +3,11 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct kafka_client *client_of(void **state)
 {
@@ -73,7 +71,9 @@ static int16_t join_classic(struct kafka_client *c, const char *group)
                     group);
 }
 
-static void test_offset_requests_check_member_and_epoch(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_offset_requests_check_member_and_epoch)
 {
     struct kafka_client *c = client_of(state);
     kafka_client_ensure_topic(c, "orders");
@@ -92,7 +92,7 @@ static void test_offset_requests_check_member_and_epoch(void **state)
 }
 
 /* librdkafka uses the interval as a timeout, so a short one keeps it from committing to a slow node. */
-static void test_short_heartbeat_interval_is_only_for_clients_that_wait_longer(void **state)
+TEST(test_short_heartbeat_interval_is_only_for_clients_that_wait_longer)
 {
     static const struct {
         const char *software;
@@ -115,7 +115,7 @@ static void test_short_heartbeat_interval_is_only_for_clients_that_wait_longer(v
     }
 }
 
-static void test_empty_group_converts_and_keeps_offsets(void **state)
+TEST(test_empty_group_converts_and_keeps_offsets)
 {
     struct kafka_client *c = client_of(state);
     kafka_client_ensure_topic(c, "orders");
@@ -144,7 +144,7 @@ static void test_empty_group_converts_and_keeps_offsets(void **state)
     assert_int_equal(r->topics.items[0].partitions.items[0].committed_offset, 7);
 }
 
-static void test_deletions_respect_members_and_their_regex(void **state)
+TEST(test_deletions_respect_members_and_their_regex)
 {
     struct kafka_client *c = client_of(state);
     kafka_client_ensure_topic(c, "orders");
@@ -161,7 +161,7 @@ static void test_deletions_respect_members_and_their_regex(void **state)
     assert_false(is_listed(c, "deletes", ""));
 }
 
-static void test_membership_survives_restart_and_deleted_topic_is_revoked(void **state)
+TEST(test_membership_survives_restart_and_deleted_topic_is_revoked)
 {
     struct kafka_client *c = client_of(state);
     kafka_client_create_topic(c, "brief", 3, 1);
@@ -179,24 +179,11 @@ static void test_membership_survives_restart_and_deleted_topic_is_revoked(void *
     assert_int_equal(r->assignment->topic_partitions.count, 0);
 }
 
-static void test_join_with_invalid_regex_explains_why(void **state)
+TEST(test_join_with_invalid_regex_explains_why)
 {
     struct kafka_consumer_heartbeat_response r = join(client_of(state), "invalid", "a(?=b)");
     assert_int_equal(r.error_code, KAFKA_ERR_INVALID_REGULAR_EXPRESSION);
     assert_kafka_string(
         r.error_message,
         "the regular expression is invalid: the construct at offset 1 is not part of RE2's syntax");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_requests_check_member_and_epoch),
-        cmocka_unit_test(test_short_heartbeat_interval_is_only_for_clients_that_wait_longer),
-        cmocka_unit_test(test_empty_group_converts_and_keeps_offsets),
-        cmocka_unit_test(test_deletions_respect_members_and_their_regex),
-        cmocka_unit_test(test_membership_survives_restart_and_deleted_topic_is_revoked),
-        cmocka_unit_test(test_join_with_invalid_regex_explains_why),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

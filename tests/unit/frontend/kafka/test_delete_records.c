@@ -1,10 +1,8 @@
 /* Tests that DeleteRecords advances the log start offset, and that the new offset survives a restart. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TIMEOUT_MS = 10000, RECORDS = 5 };
 
@@ -57,7 +55,9 @@ static int16_t fetch_error(struct kafka_node *n, const char *name, int64_t offse
     return response.responses.items[0].partitions.items[0].error_code;
 }
 
-static void test_delete_records_advances_log_start_offset_durably(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_delete_records_advances_log_start_offset_durably)
 {
     struct kafka_node *n = *state;
     const char *name = "shortened";
@@ -107,7 +107,7 @@ static void set_policy(struct kafka_node *n, const char *name, const char *polic
     assert_int_equal(response.responses.items[0].error_code, 0);
 }
 
-static void test_delete_records_on_topic_that_only_compacts_violates_policy(void **state)
+TEST(test_delete_records_on_topic_that_only_compacts_violates_policy)
 {
     struct kafka_node *n = *state;
     const char *name = "table";
@@ -120,13 +120,4 @@ static void test_delete_records_on_topic_that_only_compacts_violates_policy(void
     assert_int_equal(delete_records(n, 1, name, 0, 1).low_watermark, 1);
     set_policy(n, name, "");
     assert_int_equal(delete_records(n, 1, name, 0, 2).low_watermark, 2);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delete_records_advances_log_start_offset_durably),
-        cmocka_unit_test(test_delete_records_on_topic_that_only_compacts_violates_policy),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,11 +1,9 @@
 /* Tests OffsetForLeaderEpoch, which Kafka clients use to detect log truncation after a leader change. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <sys/resource.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RECORDS = 5 };
 
@@ -41,8 +39,10 @@ static int32_t current_epoch(struct kafka_node *n)
     return response.topics.items[0].partitions.items[0].leader_epoch;
 }
 
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
 /* Each start of the node begins a new leader epoch. */
-static void test_offset_for_leader_epoch_returns_end_of_each_epoch(void **state)
+TEST(test_offset_for_leader_epoch_returns_end_of_each_epoch)
 {
     struct kafka_node *n = *state;
     int32_t epochs[3];
@@ -75,7 +75,7 @@ static void test_offset_for_leader_epoch_returns_end_of_each_epoch(void **state)
 
 /* The lookup completes synchronously for an empty partition. The handler must iterate over such partitions,
  * because recursion would overflow the stack. */
-static void test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions(void **state)
+TEST(test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 30000, STACK_BYTES = 512 * 1024 };
@@ -98,13 +98,4 @@ static void test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions(v
     assert_int_equal(response.topics.items[0].partitions.count, TIMES);
     for (int i = 0; i < TIMES; i++)
         assert_int_equal(response.topics.items[0].partitions.items[i].end_offset, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_for_leader_epoch_returns_end_of_each_epoch),
-        cmocka_unit_test(test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -3,10 +3,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, LIVENESS_PROBE_MS = 50, UNDELAYED_MS = 5, COMMITTED = 42 };
 
@@ -92,9 +90,8 @@ static void stop(struct kafka_client *c)
 
 /* A client may notice that the leader has crashed before the other nodes do. If they still returned the dead
  * leader, the client would lose a second. */
-static void test_metadata_does_not_return_crashed_leader(void **state)
+TEST(test_metadata_does_not_return_crashed_leader)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
         uint32_t dead = start(&c, seed);
@@ -133,9 +130,8 @@ static double count_closes(uint32_t node)
 }
 
 /* librdkafka needs the node in the list while it searches for the new leaders. */
-static void test_stopped_node_stays_listed_briefly_and_only_for_librdkafka(void **state)
+TEST(test_stopped_node_stays_listed_briefly_and_only_for_librdkafka)
 {
-    (void)state;
     for (int planned = 0; planned <= 1; planned++) {
         struct kafka_client c, clients[SOFTWARE];
         uint32_t dead = start(&c, 1), other = dead % NODES + 1;
@@ -159,9 +155,8 @@ static void test_stopped_node_stays_listed_briefly_and_only_for_librdkafka(void 
     }
 }
 
-static void test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once(void **state)
+TEST(test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once)
 {
-    (void)state;
     for (int is_frozen = 0; is_frozen <= 1; is_frozen++) {
         struct kafka_client c, clients[SOFTWARE];
         uint32_t silent = start(&c, 1), other = silent % NODES + 1;
@@ -212,9 +207,8 @@ static int32_t send_fetch(struct kafka_client *c, int32_t wait_ms)
     return kafka_client_send(c, KAFKA_API_FETCH, 11, &request);
 }
 
-static void test_closing_loses_no_response_and_spares_some_connections(void **state)
+TEST(test_closing_loses_no_response_and_spares_some_connections)
 {
-    (void)state;
     struct kafka_client c, fetcher, informed, unacked;
     struct kafka_fetch_response response;
     struct kafka_produce_request produce = kafka_produce_request_default;
@@ -245,9 +239,8 @@ static void test_closing_loses_no_response_and_spares_some_connections(void **st
 }
 
 /* A group coordinator is a partition leader, so FindCoordinator must not return a dead node either. */
-static void test_find_coordinator_does_not_return_crashed_node(void **state)
+TEST(test_find_coordinator_does_not_return_crashed_node)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
         uint32_t dead = start_with_client_elsewhere(&c, seed, query_coordinator);
@@ -258,9 +251,8 @@ static void test_find_coordinator_does_not_return_crashed_node(void **state)
 }
 
 /* The heartbeat reaches the new coordinator before it has committed the first entry of its term. */
-static void test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready(void **state)
+TEST(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready)
 {
-    (void)state;
     enum { SYNC_NS = 20 * 1000000 };
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct kafka_client c, member;
@@ -309,9 +301,8 @@ static int16_t commit_offset(struct kafka_client *c, const char *name)
     return await_commit(c, send_commit(c, name, COMMITTED));
 }
 
-static void test_commit_to_new_coordinator_waits_until_it_is_ready(void **state)
+TEST(test_commit_to_new_coordinator_waits_until_it_is_ready)
 {
-    (void)state;
     enum { SYNC_NS = 20 * 1000000 };
     for (uint64_t seed = 1; seed <= 5; seed++) {
         struct kafka_client c, member;
@@ -341,9 +332,8 @@ static int16_t describe_group(struct kafka_client *c)
 
 /* The coordinator has not detected its isolation yet, and its successor may already have changed the
  * group. */
-static void test_describe_groups_fails_on_isolated_coordinator(void **state)
+TEST(test_describe_groups_fails_on_isolated_coordinator)
 {
-    (void)state;
     struct kafka_client c;
     uint32_t coordinator = start_with_client_elsewhere(&c, 1, query_coordinator);
     kafka_client_close(&c);
@@ -370,9 +360,8 @@ static int16_t find_epoch_end(struct kafka_client *c, int32_t epoch)
 
 /* A successor may have appended records that the isolated leader lacks. A consumer that has read them would
  * take the isolated leader's end offset for truncation. */
-static void test_isolated_leader_does_not_report_end_of_own_or_later_epoch(void **state)
+TEST(test_isolated_leader_does_not_report_end_of_own_or_later_epoch)
 {
-    (void)state;
     for (int32_t later = 0; later <= 1; later++) {
         struct kafka_client c;
         struct kafka_metadata_response metadata;
@@ -416,9 +405,8 @@ static void abandon_commit(uint32_t coordinator, int64_t offset)
     sim_run_for(cluster.sim, 100000000);
 }
 
-static void test_only_connected_client_moves_offset_back(void **state)
+TEST(test_only_connected_client_moves_offset_back)
 {
-    (void)state;
     struct kafka_client c;
     uint32_t coordinator = start_with_client_elsewhere(&c, 1, query_coordinator);
     kafka_client_close(&c);
@@ -440,9 +428,8 @@ static void test_only_connected_client_moves_offset_back(void **state)
 }
 
 /* InitProducerId stands for all requests here, because the epoch counts how many have run. */
-static void test_new_transaction_coordinator_drops_abandoned_request(void **state)
+TEST(test_new_transaction_coordinator_drops_abandoned_request)
 {
-    (void)state;
     enum { SYNC_NS = 20 * 1000000 };
     struct kafka_init_producer_id_request request = kafka_init_producer_id_request_default;
     struct kafka_init_producer_id_response response;
@@ -473,9 +460,8 @@ static void test_new_transaction_coordinator_drops_abandoned_request(void **stat
 /* A disk failure stops the coordinator's metadata replica. The coordinator then holds committed offsets for a
  * new topic whose name it does not know. If it reported "no committed offset", consumers would reset to the
  * start or the end of the topic. */
-static void test_offset_fetch_returns_retriable_error_when_metadata_is_stale(void **state)
+TEST(test_offset_fetch_returns_retriable_error_when_metadata_is_stale)
 {
-    (void)state;
     unsigned retriable_errors = 0;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct kafka_client c;
@@ -499,9 +485,8 @@ static void test_offset_fetch_returns_retriable_error_when_metadata_is_stale(voi
     assert_true(retriable_errors > 0);
 }
 
-static void test_metadata_responds_within_probe_timeout_when_leader_is_frozen(void **state)
+TEST(test_metadata_responds_within_probe_timeout_when_leader_is_frozen)
 {
-    (void)state;
     struct kafka_client c;
     uint32_t frozen = start(&c, 1);
     uint64_t start_ns = env_clock_ns(c.wire.env);
@@ -515,9 +500,8 @@ static void test_metadata_responds_within_probe_timeout_when_leader_is_frozen(vo
     stop(&c);
 }
 
-static void test_isolated_node_closes_connection_after_response_without_leader(void **state)
+TEST(test_isolated_node_closes_connection_after_response_without_leader)
 {
-    (void)state;
     struct kafka_client c;
     struct kafka_metadata_response metadata;
     struct kafka_find_coordinator_request find = kafka_find_coordinator_request_default;
@@ -542,25 +526,4 @@ static void test_isolated_node_closes_connection_after_response_without_leader(v
     assert_int_equal(found.error_code, KAFKA_ERR_COORDINATOR_NOT_AVAILABLE);
     kafka_client_wait_end(&c);
     stop(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_fetch_returns_retriable_error_when_metadata_is_stale),
-        cmocka_unit_test(test_metadata_does_not_return_crashed_leader),
-        cmocka_unit_test(test_find_coordinator_does_not_return_crashed_node),
-        cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
-        cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
-        cmocka_unit_test(test_only_connected_client_moves_offset_back),
-        cmocka_unit_test(test_new_transaction_coordinator_drops_abandoned_request),
-        cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
-        cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
-        cmocka_unit_test(test_stopped_node_stays_listed_briefly_and_only_for_librdkafka),
-        cmocka_unit_test(test_silent_node_is_unlisted_and_only_librdkafka_is_closed_once),
-        cmocka_unit_test(test_closing_loses_no_response_and_spares_some_connections),
-        cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
-        cmocka_unit_test(test_isolated_node_closes_connection_after_response_without_leader),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,8 @@
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     SEED = 42,
@@ -52,6 +50,8 @@ static int tear_down(void **state)
         kafka_client_close(&greedy);
     return kafka_node_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* ---- lookups by timestamp ---- */
 
@@ -103,18 +103,16 @@ static int32_t begin_long_search(void)
     return correlation;
 }
 
-static void test_single_timestamp_lookup_does_not_wait_for_another_clients_long_request(void **state)
+TEST(test_single_timestamp_lookup_does_not_wait_for_another_clients_long_request)
 {
-    (void)state;
     int32_t correlation = begin_long_search();
     search(1, KAFKA_ERR_NONE);
     assert_int_equal(server->live_requests, 1);
     assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
 }
 
-static void test_timestamp_lookups_stop_when_client_disconnects(void **state)
+TEST(test_timestamp_lookups_stop_when_client_disconnects)
 {
-    (void)state;
     uint64_t from_ns = sim_now_ns(node.cluster.sim);
     begin_long_search();
     kafka_client_close(&greedy);
@@ -124,9 +122,8 @@ static void test_timestamp_lookups_stop_when_client_disconnects(void **state)
     assert_in_range((sim_now_ns(node.cluster.sim) - from_ns) / READ_NS, 0, LONG_LIST / 100);
 }
 
-static void test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit(void **state)
+TEST(test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit)
 {
-    (void)state;
     int32_t correlation = begin_long_search();
     node.cluster.nodes[0]->config.requests_bytes = server->requests_bytes * 3 / 2;
     search(LONG_LIST, KAFKA_ERR_REQUEST_TIMED_OUT);
@@ -178,9 +175,8 @@ static bool all_are_listed(void *data)
     return p->seen == QUEUED;
 }
 
-static void test_requests_queued_behind_long_poll_span_several_loop_iterations(void **state)
+TEST(test_requests_queued_behind_long_poll_span_several_loop_iterations)
 {
-    (void)state;
     struct kafka_list_groups_request request = kafka_list_groups_request_default;
     struct kafka_list_groups_response listed;
     struct kafka_fetch_response fetched;
@@ -228,9 +224,8 @@ static size_t fetch_size(int64_t offset)
     return (size_t)response.responses.items[0].partitions.items[0].records.size;
 }
 
-static void test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_to_others(void **state)
+TEST(test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_to_others)
 {
-    (void)state;
     static struct kafka_client stalled[STALLED];
     int64_t offset = kafka_node_produce(&node, "t", LARGE_BATCH_RECORDS);
     size_t batch_bytes = fetch_size(offset);
@@ -251,18 +246,4 @@ static void test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_t
     assert_int_equal(server->read_queue.reserved_bytes, 0);
     for (int i = 0; i < STALLED; i++)
         kafka_client_close(&stalled[i]);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_single_timestamp_lookup_does_not_wait_for_another_clients_long_request),
-        TEST(test_timestamp_lookups_stop_when_client_disconnects),
-        TEST(test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit),
-        TEST(test_requests_queued_behind_long_poll_span_several_loop_iterations),
-        TEST(test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_to_others),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,12 +5,10 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     SEED = 42,
@@ -70,6 +68,8 @@ static int teardown(void **state)
     return local_nodes_tear_down(state);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Fetches all topics starting at index `first`. Asserts that the topics with records come first in the
  * response, and returns their number. */
 static unsigned fetch_from(unsigned first, int32_t min_bytes)
@@ -107,9 +107,8 @@ static uint64_t elapsed_ms(uint64_t since_ns)
     return (env_clock_ns(cluster.env) - since_ns) / 1000000;
 }
 
-static void test_fetch_returns_partial_results_when_disk_is_slow(void **state)
+TEST(test_fetch_returns_partial_results_when_disk_is_slow)
 {
-    (void)state;
     sim_disk_read_latency(cluster.hosts[0], READ_MS * UINT64_C(1000000));
     unsigned fetches = 0;
     for (unsigned first = 0; first < TOPICS; fetches++) {
@@ -125,9 +124,8 @@ static void test_fetch_returns_partial_results_when_disk_is_slow(void **state)
 
 /* The time limit applies only after the first records have been read, so a slow disk causes no empty
  * response. */
-static void test_fetch_waits_for_first_records_even_when_disk_is_very_slow(void **state)
+TEST(test_fetch_waits_for_first_records_even_when_disk_is_very_slow)
 {
-    (void)state;
     sim_disk_read_latency(cluster.hosts[0], 2 * READ_PASS_MAX_MS * UINT64_C(1000000));
     unsigned n = fetch_from(0, 1);
     assert_in_range(n, 1, TOPICS - 1);
@@ -160,9 +158,8 @@ static unsigned fetch_backlogs(int32_t max_bytes)
     return served;
 }
 
-static void test_size_limit_of_node_starves_no_partition(void **state)
+TEST(test_size_limit_of_node_starves_no_partition)
 {
-    (void)state;
     assert_true(BACKLOGS * BACKLOG_BYTES > FETCH_MAX_BYTES);
     for (unsigned i = 0; i < BACKLOGS; i++)
         produce_bytes(names[i], BACKLOG_BYTES);
@@ -172,16 +169,4 @@ static void test_size_limit_of_node_starves_no_partition(void **state)
     for (unsigned i = 0; i < 20; i++)
         served |= fetch_backlogs(10 << 20);
     assert_int_equal(served, (1 << BACKLOGS) - 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_size_limit_of_node_starves_no_partition, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_fetch_returns_partial_results_when_disk_is_slow, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_fetch_waits_for_first_records_even_when_disk_is_very_slow, setup,
-                                        teardown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/access_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 7, PARTITIONS = 3, SESSIONS = 2, BY_NAME = 12, BY_ID = 16, MANY = 1000 };
 
@@ -33,9 +31,8 @@ static void small_thresholds(struct node_config *config)
     config->fetch_sessions_bytes = 64 * 1024;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     access_node_open(&node, SEED, small_thresholds);
     create_topic(&node.admin, "orders", PARTITIONS, 1, topic_id);
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
@@ -43,13 +40,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     kafka_client_close(&alice);
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void add_record(uint32_t partition)
 {
@@ -127,9 +125,8 @@ static uint64_t metric(const char *name)
     return (uint64_t)local_nodes_metric(&node.cluster, 0, name);
 }
 
-static void test_session_response_lists_only_changed_partitions(void **state)
+TEST(test_session_response_lists_only_changed_partitions)
 {
-    (void)state;
     struct consumer by_name, by_id;
     open_session(&by_name, BY_NAME);
     open_session(&by_id, BY_ID);
@@ -142,9 +139,8 @@ static void test_session_response_lists_only_changed_partitions(void **state)
     }
 }
 
-static void test_session_with_size_limit_serves_partitions_in_rotation(void **state)
+TEST(test_session_with_size_limit_serves_partitions_in_rotation)
 {
-    (void)state;
     struct consumer c;
     open_session(&c, BY_ID);
     for (uint32_t i = 0; i < PARTITIONS; i++)
@@ -156,9 +152,8 @@ static void test_session_with_size_limit_serves_partitions_in_rotation(void **st
     assert_string_equal(fetch(&c), "0+");
 }
 
-static void test_session_ends_when_all_partitions_are_forgotten(void **state)
+TEST(test_session_ends_when_all_partitions_are_forgotten)
 {
-    (void)state;
     struct consumer c;
     int32_t indexes[] = {1, 0, 2, 99};
     open_session(&c, BY_NAME);
@@ -171,9 +166,8 @@ static void test_session_ends_when_all_partitions_are_forgotten(void **state)
     assert_int_equal(metric("flotilla_kafka_fetch_sessions_bytes"), 0);
 }
 
-static void test_session_rejects_wrong_epoch_version_and_id(void **state)
+TEST(test_session_rejects_wrong_epoch_version_and_id)
 {
-    (void)state;
     struct consumer c;
     open_session(&c, BY_ID);
     c.request.session_epoch = 2;
@@ -191,9 +185,8 @@ static void test_session_rejects_wrong_epoch_version_and_id(void **state)
     assert_string_equal(fetch(&c), "error 70");
 }
 
-static void test_session_of_another_user_cannot_be_used_or_closed(void **state)
+TEST(test_session_of_another_user_cannot_be_used_or_closed)
 {
-    (void)state;
     struct consumer c;
     struct kafka_client bob;
     open_session(&c, BY_ID);
@@ -206,9 +199,8 @@ static void test_session_of_another_user_cannot_be_used_or_closed(void **state)
     kafka_client_close(&bob);
 }
 
-static void test_session_is_authorized_on_every_fetch(void **state)
+TEST(test_session_is_authorized_on_every_fetch)
 {
-    (void)state;
     struct consumer by_name, by_id;
     open_session(&by_name, BY_NAME);
     open_session(&by_id, BY_ID);
@@ -220,9 +212,8 @@ static void test_session_is_authorized_on_every_fetch(void **state)
     assert_string_equal(fetch(&by_name), "0+ 1 2");
 }
 
-static void test_session_limit_evicts_only_idle_sessions(void **state)
+TEST(test_session_limit_evicts_only_idle_sessions)
 {
-    (void)state;
     struct consumer idle, active, late;
     open_session(&active, BY_ID);
     open_session(&idle, BY_ID);
@@ -239,9 +230,8 @@ static void test_session_limit_evicts_only_idle_sessions(void **state)
     assert_int_equal(metric("flotilla_kafka_fetch_sessions_evicted_total"), 1);
 }
 
-static void test_session_that_outgrows_memory_limit_is_removed(void **state)
+TEST(test_session_that_outgrows_memory_limit_is_removed)
 {
-    (void)state;
     struct consumer c;
     open_session(&c, BY_ID);
     for (int32_t i = 0; i < MANY; i++)
@@ -254,9 +244,8 @@ static void test_session_that_outgrows_memory_limit_is_removed(void **state)
     assert_int_equal(metric("flotilla_kafka_fetch_sessions_bytes"), 0);
 }
 
-static void test_waiting_fetch_completes_after_its_session_is_closed(void **state)
+TEST(test_waiting_fetch_completes_after_its_session_is_closed)
 {
-    (void)state;
     struct consumer c;
     struct kafka_client second;
     open_session(&c, BY_NAME);
@@ -271,21 +260,4 @@ static void test_waiting_fetch_completes_after_its_session_is_closed(void **stat
     assert_string_equal(await_fetch(&c, waiting), "0 1 2+");
     assert_string_equal(fetch(&c), "error 70");
     kafka_client_close(&second);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_session_response_lists_only_changed_partitions),
-        TEST(test_session_with_size_limit_serves_partitions_in_rotation),
-        TEST(test_session_ends_when_all_partitions_are_forgotten),
-        TEST(test_session_rejects_wrong_epoch_version_and_id),
-        TEST(test_session_of_another_user_cannot_be_used_or_closed),
-        TEST(test_session_is_authorized_on_every_fetch),
-        TEST(test_session_limit_evicts_only_idle_sessions),
-        TEST(test_session_that_outgrows_memory_limit_is_removed),
-        TEST(test_waiting_fetch_completes_after_its_session_is_closed),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,11 +5,9 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11, NODES = 3, VERSION = 12, RECORDS = 10, HEARTBEAT_MS = 200, LONG_WAIT_MS = 15000 };
 
@@ -77,6 +75,8 @@ static int tear_down(void **state)
     return local_nodes_tear_down(state);
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 struct query {
     uint32_t rack_of; /* The node whose rack the client states, or 0. */
     int64_t offset;
@@ -123,9 +123,8 @@ static void assert_records(const struct kafka_fetch_response_partition *p, int64
     assert_true(p->records.size > 0);
 }
 
-static void test_leader_redirects_client_in_rack_of_follower_without_records(void **state)
+TEST(test_leader_redirects_client_in_rack_of_follower_without_records)
 {
-    (void)state;
     for (int64_t offset = 0; offset <= RECORDS; offset += RECORDS) {
         const struct kafka_fetch_response_partition *p =
             fetch(&to_leader, (struct query){follower, offset, .wait_ms = 10 * LONG_WAIT_MS});
@@ -136,9 +135,8 @@ static void test_leader_redirects_client_in_rack_of_follower_without_records(voi
     assert_records(fetch(&to_follower, (struct query){.rack_of = follower}), RECORDS);
 }
 
-static void test_client_outside_rack_of_follower_reads_from_leader(void **state)
+TEST(test_client_outside_rack_of_follower_reads_from_leader)
 {
-    (void)state;
     const struct query queries[] = {
         {.rack_of = 0}, {.rack_of = leader}, {.rack_of = 9}, {.replica_id = (int32_t)follower}};
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++) {
@@ -147,9 +145,8 @@ static void test_client_outside_rack_of_follower_reads_from_leader(void **state)
     }
 }
 
-static void test_follower_leaves_offset_beyond_its_log_to_leader(void **state)
+TEST(test_follower_leaves_offset_beyond_its_log_to_leader)
 {
-    (void)state;
     const struct query q = {follower, 100, .wait_ms = 100};
     assert_int_equal(fetch(&to_follower, q)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
     assert_int_equal(fetch(&to_leader, q)->error_code, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
@@ -165,9 +162,8 @@ static void delete_before(int64_t offset)
     run_ms(2 * HEARTBEAT_MS);
 }
 
-static void test_follower_serves_offset_in_deleted_skip(void **state)
+TEST(test_follower_serves_offset_in_deleted_skip)
 {
-    (void)state;
     const int64_t floor = INT64_C(1) << 46;
     for (unsigned i = 0; i < NODES; i++) {
         const struct node *n = cluster.nodes[i];
@@ -184,9 +180,8 @@ static void test_follower_serves_offset_in_deleted_skip(void **state)
     assert_records(fetch(&to_follower, (struct query){follower, .offset = RECORDS}), floor + RECORDS);
 }
 
-static void test_follower_leaves_deleted_offset_to_leader(void **state)
+TEST(test_follower_leaves_deleted_offset_to_leader)
 {
-    (void)state;
     delete_before(5);
     const struct query q = {follower, .offset = 4};
     assert_int_equal(fetch(&to_follower, q)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
@@ -194,9 +189,8 @@ static void test_follower_leaves_deleted_offset_to_leader(void **state)
     assert_records(fetch(&to_follower, (struct query){follower, .offset = 5}), RECORDS);
 }
 
-static void test_follower_checks_leader_epoch(void **state)
+TEST(test_follower_checks_leader_epoch)
 {
-    (void)state;
     assert_int_equal(fetch(&to_follower, (struct query){follower, .epoch = 1})->error_code,
                      KAFKA_ERR_FENCED_LEADER_EPOCH);
     assert_int_equal(fetch(&to_follower, (struct query){follower, .epoch = 99})->error_code,
@@ -214,9 +208,8 @@ static bool follower_applies_promptly(int64_t *end)
     return error == KAFKA_ERR_NONE;
 }
 
-static void test_follower_learns_commits_promptly_only_while_it_has_readers(void **state)
+TEST(test_follower_learns_commits_promptly_only_while_it_has_readers)
 {
-    (void)state;
     int64_t end = RECORDS;
     assert_false(follower_applies_promptly(&end));
     for (int i = 0; i < 20; i++)
@@ -225,9 +218,8 @@ static void test_follower_learns_commits_promptly_only_while_it_has_readers(void
     assert_false(follower_applies_promptly(&end));
 }
 
-static void test_follower_waits_for_offset_that_it_has_not_reached(void **state)
+TEST(test_follower_waits_for_offset_that_it_has_not_reached)
 {
-    (void)state;
     int32_t waiting =
         send_fetch(&to_follower, (struct query){follower, RECORDS + 1, .wait_ms = LONG_WAIT_MS});
     run_ms(5000); /* The subscription to commits must outlast this. */
@@ -237,18 +229,16 @@ static void test_follower_waits_for_offset_that_it_has_not_reached(void **state)
     assert_in_range(sim_now_ns(cluster.sim) - committed_ns, 0, 20 * NS_PER_MS);
 }
 
-static void test_follower_serves_records_that_have_left_its_cache(void **state)
+TEST(test_follower_serves_records_that_have_left_its_cache)
 {
-    (void)state;
     for (int i = 0; i < 20; i++)
         add_records(1000);
     run_ms(COMMIT_SPREAD_MS);
     assert_records(fetch(&to_follower, (struct query){.rack_of = follower}), RECORDS + 20000);
 }
 
-static void test_cut_off_follower_sends_waiting_reader_back_to_leader(void **state)
+TEST(test_cut_off_follower_sends_waiting_reader_back_to_leader)
 {
-    (void)state;
     int32_t waiting = send_fetch(&to_follower, (struct query){follower, RECORDS, .wait_ms = LONG_WAIT_MS});
     for (uint32_t other = 1; other <= NODES; other++)
         if (other != follower)
@@ -258,9 +248,8 @@ static void test_cut_off_follower_sends_waiting_reader_back_to_leader(void **sta
     assert_records(fetch(&to_leader, (struct query){.rack_of = follower}), RECORDS);
 }
 
-static void test_follower_with_stalled_disk_sends_waiting_reader_back_to_leader(void **state)
+TEST(test_follower_with_stalled_disk_sends_waiting_reader_back_to_leader)
 {
-    (void)state;
     int32_t waiting = send_fetch(&to_follower, (struct query){follower, RECORDS, .wait_ms = LONG_WAIT_MS});
     sim_disk_latency(cluster.hosts[follower - 1], 12000 * NS_PER_MS, 12000 * NS_PER_MS);
     add_records(1);
@@ -269,23 +258,4 @@ static void test_follower_with_stalled_disk_sends_waiting_reader_back_to_leader(
     assert_records(fetch(&to_leader, (struct query){.rack_of = follower}), RECORDS + 1);
     sim_disk_latency(cluster.hosts[follower - 1], NS_PER_MS, NS_PER_MS);
     run_ms(12000);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_leader_redirects_client_in_rack_of_follower_without_records),
-        TEST(test_client_outside_rack_of_follower_reads_from_leader),
-        TEST(test_follower_leaves_offset_beyond_its_log_to_leader),
-        TEST(test_follower_serves_offset_in_deleted_skip),
-        TEST(test_follower_leaves_deleted_offset_to_leader),
-        TEST(test_follower_checks_leader_epoch),
-        TEST(test_follower_learns_commits_promptly_only_while_it_has_readers),
-        TEST(test_follower_waits_for_offset_that_it_has_not_reached),
-        TEST(test_follower_serves_records_that_have_left_its_cache),
-        TEST(test_cut_off_follower_sends_waiting_reader_back_to_leader),
-        TEST(test_follower_with_stalled_disk_sends_waiting_reader_back_to_leader),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

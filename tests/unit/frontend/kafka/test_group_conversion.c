@@ -6,12 +6,10 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { PARTITIONS = 4, ALL = 0xf };
 
@@ -34,6 +32,18 @@ static int set_up_group(void **state)
     topic_id = r->topics.items[0].topic_id;
     snprintf(group, sizeof(group), "g%u", ++groups);
     return 0;
+}
+
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+TEST_FIXTURE(set_up_group, NULL);
+
+/* For a test that needs an offsets topic which no earlier test has trimmed. */
+static int set_up_on_new_node(void **state)
+{
+    kafka_node_tear_down(state);
+    kafka_node_set_up(state);
+    groups = 0;
+    return set_up_group(state);
 }
 
 /* ---- classic members ---- */
@@ -204,11 +214,10 @@ static void restart_coordinator(void)
 
 /* ---- conversions ---- */
 
-static void test_cooperative_member_keeps_partitions_through_both_conversions(void **state)
+TEST(test_cooperative_member_keeps_partitions_through_both_conversions)
 {
     struct classic_client old = {0};
     struct modern_client new = {0};
-    (void)state;
     rebalance(&old, 0, ALL);
     int32_t first_generation = old.generation;
     assert_int_equal(poll_assignment(&new), 0);
@@ -245,11 +254,10 @@ static void test_cooperative_member_keeps_partitions_through_both_conversions(vo
     assert_int_equal(beat(&old), 0);
 }
 
-static void test_partitions_revoked_in_classic_rebalance_keep_their_owner(void **state)
+TEST(test_partitions_revoked_in_classic_rebalance_keep_their_owner)
 {
     struct classic_client old = {0};
     struct modern_client new = {0};
-    (void)state;
     rebalance(&old, 0, ALL);
     rebalance(&old, ALL, 0x1);
     assert_int_equal(poll_assignment(&new), 0);
@@ -257,11 +265,10 @@ static void test_partitions_revoked_in_classic_rebalance_keep_their_owner(void *
     assert_int_equal(poll_assignment(&new), ALL & ~old.assigned);
 }
 
-static void test_eager_join_fences_earlier_commits_also_in_transactions(void **state)
+TEST(test_eager_join_fences_earlier_commits_also_in_transactions)
 {
     struct classic_client old = {.protocol = "range"};
     struct modern_client new = {0};
-    (void)state;
     rebalance(&old, 0, ALL);
     int32_t first_generation = old.generation;
     poll_assignment(&new);
@@ -284,11 +291,10 @@ static void test_eager_join_fences_earlier_commits_also_in_transactions(void **s
         ERROR_OF(TXN_OFFSET_COMMIT, 5, IN_TRANSACTION, id, epoch, group, old.id, old.generation, kept, 9), 0);
 }
 
-static void test_static_member_changes_protocol_and_keeps_partitions(void **state)
+TEST(test_static_member_changes_protocol_and_keeps_partitions)
 {
     struct classic_client old = {.instance_id = "pod"}, back = old;
     struct modern_client new = {.instance_id = "pod"};
-    (void)state;
     rebalance(&old, 0, ALL);
     assert_int_equal(poll_assignment(&new), ALL);
     assert_int_equal(beat(&old), KAFKA_ERR_FENCED_INSTANCE_ID);
@@ -300,12 +306,11 @@ static void test_static_member_changes_protocol_and_keeps_partitions(void **stat
     assert_true(back.leads && is_listed_as("classic"));
 }
 
-static void test_classic_join_needs_consumer_with_common_assignor(void **state)
+TEST(test_classic_join_needs_consumer_with_common_assignor)
 {
     struct classic_client first = {0}, other = {.protocol = "range"}, worker = {.type = "connect"};
     struct classic_client removed = {.id = "removed"};
     struct modern_client new = {0};
-    (void)state;
     assert_int_equal(poll_assignment(&new), ALL);
     rebalance(&first, 0, 0);
     assert_int_equal(first.assigned, 0);
@@ -316,7 +321,7 @@ static void test_classic_join_needs_consumer_with_common_assignor(void **state)
     assert_int_equal(beat(&first), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void test_group_that_cannot_convert_continues(void **state)
+TEST_WITH(test_group_that_cannot_convert_continues, NULL, NULL)
 {
     struct classic_client members[] = {{.type = "connect"}, {.protocol = "stream"}};
     for (unsigned i = 0; i < 2; i++) {
@@ -378,10 +383,9 @@ static void note_kind(const struct record *record)
         assert_memory_equal(record->value, "\0\3\0\10consumer", 12);
 }
 
-static void test_offsets_topic_has_kafka_format(void **state)
+TEST(test_offsets_topic_has_kafka_format)
 {
     struct classic_client old = {0};
-    (void)state;
     memset(kinds, 0, sizeof(kinds));
     rebalance(&old, 0, ALL);
     assert_int_equal(commit(&old, old.generation, 1), 0);
@@ -419,12 +423,11 @@ static void note_kind_except_partition_2(const struct record *record)
         note_kind(record);
 }
 
-static void test_reader_of_trimmed_log_finds_idle_offsets_once(void **state)
+TEST(test_reader_of_trimmed_log_finds_idle_offsets_once)
 {
     struct classic_client old = {0};
     int64_t start = 0;
     unsigned commits = 0;
-    (void)state;
     rebalance(&old, 0, ALL);
     assert_int_equal(commit(&old, old.generation, 1), 0);
     /* The trim waits for a durable snapshot, so a fast machine needs more commits. */
@@ -460,10 +463,9 @@ static bool has_found_offset(void *data)
     return strchr(kinds, 'O') != NULL;
 }
 
-static void test_reader_of_erased_log_finds_idle_offsets(void **state)
+TEST_WITH(test_reader_of_erased_log_finds_idle_offsets, set_up_on_new_node, NULL)
 {
     struct classic_client old = {0};
-    (void)state;
     rebalance(&old, 0, ALL);
     assert_int_equal(commit(&old, old.generation, 1), 0);
     const uint64_t deadline_ms = node->cluster.configs[0].erasure_deadline_ms;
@@ -474,25 +476,4 @@ static void test_reader_of_erased_log_finds_idle_offsets(void **state)
     node->cluster.configs[0].erasure_deadline_ms = deadline_ms;
     kafka_node_restart(node);
     run_until(node->cluster.env, has_found_offset, NULL, 20000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_cooperative_member_keeps_partitions_through_both_conversions,
-                               set_up_group),
-        cmocka_unit_test_setup(test_partitions_revoked_in_classic_rebalance_keep_their_owner, set_up_group),
-        cmocka_unit_test_setup(test_eager_join_fences_earlier_commits_also_in_transactions, set_up_group),
-        cmocka_unit_test_setup(test_static_member_changes_protocol_and_keeps_partitions, set_up_group),
-        cmocka_unit_test_setup(test_classic_join_needs_consumer_with_common_assignor, set_up_group),
-        cmocka_unit_test(test_group_that_cannot_convert_continues),
-        cmocka_unit_test_setup(test_offsets_topic_has_kafka_format, set_up_group),
-        cmocka_unit_test_setup(test_reader_of_trimmed_log_finds_idle_offsets_once, set_up_group),
-    };
-    const struct CMUnitTest untrimmed[] = {
-        cmocka_unit_test_setup(test_reader_of_erased_log_finds_idle_offsets, set_up_group),
-    };
-    const int failures = cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
-    groups = 0;
-    return failures + cmocka_run_group_tests(untrimmed, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -5,15 +5,15 @@
 #include "proto/util/memory.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_offset_fetch_returns_committed_offsets(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_offset_fetch_returns_committed_offsets)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -83,7 +83,7 @@ static void assert_commit_round_trips(struct kafka_client *c, const char *group,
     assert_true(kafka_string_equal(fetched.topics.items[0].partitions.items[0].metadata, metadata));
 }
 
-static void test_offset_commit_stores_unusual_values(void **state)
+TEST(test_offset_commit_stores_unusual_values)
 {
     struct kafka_client *c = &((struct kafka_node *)*state)->client;
     kafka_client_ensure_topic(c, "commits");
@@ -94,7 +94,7 @@ static void test_offset_commit_stores_unusual_values(void **state)
     assert_commit_round_trips(c, "", 2, kafka_string_of(""));
 }
 
-static void test_all_operations_are_reported_as_authorized(void **state)
+TEST(test_all_operations_are_reported_as_authorized)
 {
     enum {
         TOPIC_OPERATIONS = 3576,
@@ -189,7 +189,7 @@ static void join_and_assign(struct kafka_client *c, struct member *m, const char
     wait_for_assignment(c, send_sync(c, m, group, assigned, size), assigned, size);
 }
 
-static void test_group_with_one_member_accepts_heartbeats_and_rejects_deletion(void **state)
+TEST(test_group_with_one_member_accepts_heartbeats_and_rejects_deletion)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -214,7 +214,7 @@ static void test_group_with_one_member_accepts_heartbeats_and_rejects_deletion(v
 
 /* The node must not drop assignments to make the response fit, because the members would appear to have no
  * partitions. */
-static void test_describe_groups_closes_connection_when_response_is_too_large(void **state)
+TEST(test_describe_groups_closes_connection_when_response_is_too_large)
 {
     struct kafka_node *n = *state;
     enum { ASSIGNED_BYTES = 500000, TIMES = 40 };
@@ -233,7 +233,7 @@ static void test_describe_groups_closes_connection_when_response_is_too_large(vo
     kafka_client_close(&greedy);
 }
 
-static void test_malformed_metric_counts_only_unreadable_requests(void **state)
+TEST(test_malformed_metric_counts_only_unreadable_requests)
 {
     static const char metric[] = "flotilla_kafka_malformed_total";
     static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 1, 0xff, 0xff};
@@ -259,9 +259,8 @@ static void test_malformed_metric_counts_only_unreadable_requests(void **state)
     assert_int_equal(local_nodes_metric(&n->cluster, 0, metric) - before, 1);
 }
 
-static void test_group_metrics_count_classic_groups(void **state)
+TEST(test_group_metrics_count_classic_groups)
 {
-    (void)state;
     struct local_nodes cluster;
     struct kafka_client c;
     struct member m;
@@ -276,7 +275,7 @@ static void test_group_metrics_count_classic_groups(void **state)
 }
 
 /* Every replica stores the protocol type even after the members have left, so its length is limited. */
-static void test_join_group_with_long_protocol_type_is_rejected(void **state)
+TEST(test_join_group_with_long_protocol_type_is_rejected)
 {
     struct kafka_node *n = *state;
     struct kafka_join_group_request join = kafka_join_group_request_default;
@@ -294,7 +293,7 @@ static void test_join_group_with_long_protocol_type_is_rejected(void **state)
 
 /* The pipelined LeaveGroup may remove the member while the group is still iterating over the members that
  * await a SyncGroup response. */
-static void test_leave_group_pipelined_behind_sync_group_succeeds(void **state)
+TEST(test_leave_group_pipelined_behind_sync_group_succeeds)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -349,40 +348,6 @@ static bool exports_lag_of_readers(void *node)
     return is_found;
 }
 
-/* `flotilla group describe` shows the assigned partitions of Kafka consumers too. */
-static void test_native_describe_group_shows_kafka_assignments(void **state)
-{
-    struct kafka_node *n = *state;
-    struct kafka_client *c = &n->client;
-    static const char assigned[] = "\0\3"      /* Version 3. */
-                                   "\0\0\0\2"  /* Two topics. */
-                                   "\0\5given" /* Name of the first topic. */
-                                   "\0\0\0\2"  /* Two partitions. */
-                                   "\0\0\0\0"  /* Partition 0. */
-                                   "\0\0\0\2"  /* Partition 2. */
-                                   "\0\4gone"  /* Name of a topic that no longer exists. */
-                                   "\0\0\0\1\0\0\0\0"
-                                   "\377\377\377\377"; /* No user data. */
-    struct member m;
-    kafka_client_create_topic(c, "given", 3, 1);
-    join_and_assign(c, &m, "readers", assigned, sizeof(assigned) - 1);
-    assert_described(n, "readers", m.id, "[{\"topic\":\"given\",\"partitions\":[0,2]}]");
-    run_until(n->cluster.env, exports_lag_of_readers, n->cluster.nodes[0], 10000);
-
-    join_and_assign(c, &m, "cut", assigned, 20); /* A truncated assignment is reported as empty. */
-    assert_described(n, "cut", m.id, "[]");
-
-    /* Parsing an assignment this long would block the event loop, so the node stops early. */
-    enum { EMPTY_TOPIC_BYTES = 6, EMPTY_TOPICS = 500000 };
-    unsigned char *oversized = calloc(1, sizeof(assigned) + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
-    store_be32(oversized + 2, EMPTY_TOPICS + 1);
-    memcpy(oversized + 6 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS, assigned + 6, sizeof(assigned) - 7);
-    join_and_assign(c, &m, "endless", oversized,
-                    (int32_t)sizeof(assigned) - 1 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
-    assert_described(n, "endless", m.id, "[]");
-    free(oversized);
-}
-
 /* ---- expiry ---- */
 
 static void short_retention(struct node_config *config)
@@ -404,9 +369,8 @@ static bool no_group_is_left(void *data)
 
 /* Tools generate a new group name for each run. Without expiry the coordinator would eventually reach its
  * limit of groups. */
-static void test_empty_group_expires_after_retention(void **state)
+TEST(test_empty_group_expires_after_retention)
 {
-    (void)state;
     struct local_nodes cluster;
     struct kafka_client c;
     local_nodes_open(&cluster, 1, short_retention);
@@ -440,10 +404,9 @@ static int16_t commit_with_retention(struct kafka_client *c, int retention_ms)
                                retention_ms));
 }
 
-static void test_offset_outlives_retention_if_its_commit_asks_for_longer(void **state)
+TEST(test_offset_outlives_retention_if_its_commit_asks_for_longer)
 {
     enum { SEED = 1, ASKED_MS = 10000 };
-    (void)state;
     struct local_nodes cluster;
     struct kafka_client c;
     local_nodes_open_simulated(&cluster, SEED, 1, short_retention);
@@ -458,21 +421,36 @@ static void test_offset_outlives_retention_if_its_commit_asks_for_longer(void **
     local_nodes_close(&cluster);
 }
 
-int main(void)
+/* `flotilla group describe` shows the assigned partitions of Kafka consumers too. */
+TEST(test_native_describe_group_shows_kafka_assignments)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_fetch_returns_committed_offsets),
-        cmocka_unit_test(test_offset_commit_stores_unusual_values),
-        cmocka_unit_test(test_all_operations_are_reported_as_authorized),
-        cmocka_unit_test(test_group_with_one_member_accepts_heartbeats_and_rejects_deletion),
-        cmocka_unit_test(test_describe_groups_closes_connection_when_response_is_too_large),
-        cmocka_unit_test(test_malformed_metric_counts_only_unreadable_requests),
-        cmocka_unit_test(test_group_metrics_count_classic_groups),
-        cmocka_unit_test(test_join_group_with_long_protocol_type_is_rejected),
-        cmocka_unit_test(test_leave_group_pipelined_behind_sync_group_succeeds),
-        cmocka_unit_test(test_empty_group_expires_after_retention),
-        cmocka_unit_test(test_offset_outlives_retention_if_its_commit_asks_for_longer),
-        cmocka_unit_test(test_native_describe_group_shows_kafka_assignments),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
+    struct kafka_node *n = *state;
+    struct kafka_client *c = &n->client;
+    static const char assigned[] = "\0\3"      /* Version 3. */
+                                   "\0\0\0\2"  /* Two topics. */
+                                   "\0\5given" /* Name of the first topic. */
+                                   "\0\0\0\2"  /* Two partitions. */
+                                   "\0\0\0\0"  /* Partition 0. */
+                                   "\0\0\0\2"  /* Partition 2. */
+                                   "\0\4gone"  /* Name of a topic that no longer exists. */
+                                   "\0\0\0\1\0\0\0\0"
+                                   "\377\377\377\377"; /* No user data. */
+    struct member m;
+    kafka_client_create_topic(c, "given", 3, 1);
+    join_and_assign(c, &m, "readers", assigned, sizeof(assigned) - 1);
+    assert_described(n, "readers", m.id, "[{\"topic\":\"given\",\"partitions\":[0,2]}]");
+    run_until(n->cluster.env, exports_lag_of_readers, n->cluster.nodes[0], 10000);
+
+    join_and_assign(c, &m, "cut", assigned, 20); /* A truncated assignment is reported as empty. */
+    assert_described(n, "cut", m.id, "[]");
+
+    /* Parsing an assignment this long would block the event loop, so the node stops early. */
+    enum { EMPTY_TOPIC_BYTES = 6, EMPTY_TOPICS = 500000 };
+    unsigned char *oversized = calloc(1, sizeof(assigned) + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
+    store_be32(oversized + 2, EMPTY_TOPICS + 1);
+    memcpy(oversized + 6 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS, assigned + 6, sizeof(assigned) - 7);
+    join_and_assign(c, &m, "endless", oversized,
+                    (int32_t)sizeof(assigned) - 1 + EMPTY_TOPIC_BYTES * EMPTY_TOPICS);
+    assert_described(n, "endless", m.id, "[]");
+    free(oversized);
 }

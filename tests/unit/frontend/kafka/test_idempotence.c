@@ -6,10 +6,8 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     VERSION = 9,
@@ -50,15 +48,16 @@ static void start(unsigned nodes, void (*adjust)(struct node_config *config))
     kafka_client_create_topic(&clients[0], "t", 1, (int16_t)nodes);
 }
 
-static int stop(void **state)
+static int stop(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < cluster.count; i++)
         if (cluster.nodes[i] != NULL)
             kafka_client_close(&clients[i]);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, stop);
 
 static void wait_ms(uint64_t ms)
 {
@@ -134,9 +133,8 @@ static unsigned reject_then_lead(const struct producer *p)
     return leader_seen_by((old + 1) % NODES);
 }
 
-static void test_later_batches_get_retriable_error_until_rejected_batch_is_resent(void **state)
+TEST(test_later_batches_get_retriable_error_until_rejected_batch_is_resent)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t"), other = new_producer("t");
     unsigned leader = reject_then_lead(&p);
@@ -151,9 +149,8 @@ static void test_later_batches_get_retriable_error_until_rejected_batch_is_resen
     assert_rejected(leader, &p, 5, OUT_OF_ORDER);
 }
 
-static void test_sequence_gap_is_out_of_order_after_new_producer_epoch(void **state)
+TEST(test_sequence_gap_is_out_of_order_after_new_producer_epoch)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned leader = reject_then_lead(&p);
@@ -163,9 +160,8 @@ static void test_sequence_gap_is_out_of_order_after_new_producer_epoch(void **st
     assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
-static void test_sequence_gap_is_out_of_order_after_permanent_rejection(void **state)
+TEST(test_sequence_gap_is_out_of_order_after_permanent_rejection)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t"), large = p;
     unsigned leader = reject_then_lead(&p);
@@ -176,9 +172,8 @@ static void test_sequence_gap_is_out_of_order_after_permanent_rejection(void **s
     assert_rejected(leader, &p, 3, OUT_OF_ORDER);
 }
 
-static void test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_resent(void **state)
+TEST(test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_resent)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned leader = reject_then_lead(&p);
@@ -188,9 +183,8 @@ static void test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_res
     assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
-static void test_next_batch_is_accepted_if_another_leader_stored_the_rejected_one(void **state)
+TEST(test_next_batch_is_accepted_if_another_leader_stored_the_rejected_one)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned old = leader_seen_by(0), follower = (old + 1) % NODES;
@@ -203,9 +197,8 @@ static void test_next_batch_is_accepted_if_another_leader_stored_the_rejected_on
     assert_rejected(leader, &p, 3, OUT_OF_ORDER);
 }
 
-static void test_sequence_gap_gets_retriable_error_once_after_failover(void **state)
+TEST(test_sequence_gap_gets_retriable_error_once_after_failover)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t"), gap = new_producer("t");
     unsigned old = leader_seen_by(0);
@@ -223,9 +216,8 @@ static void test_sequence_gap_gets_retriable_error_once_after_failover(void **st
 }
 
 /* The gap may not be real: the other nodes may have elected a new leader that has stored sequence 1. */
-static void test_leader_reports_no_sequence_gap_while_it_lacks_majority(void **state)
+TEST(test_leader_reports_no_sequence_gap_while_it_lacks_majority)
 {
-    (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned leader = leader_seen_by(0);
@@ -239,9 +231,8 @@ static void test_leader_reports_no_sequence_gap_while_it_lacks_majority(void **s
 
 /* ---- the first batch ---- */
 
-static void test_later_batch_is_not_stored_before_first_batch_of_producer(void **state)
+TEST(test_later_batch_is_not_stored_before_first_batch_of_producer)
 {
-    (void)state;
     start(1, NULL);
     struct producer p = new_producer("t");
     assert_int_equal(kafka_client_delete_topic(&clients[0], "t"), 0);
@@ -253,9 +244,8 @@ static void test_later_batch_is_not_stored_before_first_batch_of_producer(void *
 }
 
 /* OUT_OF_ORDER_SEQUENCE_NUMBER for the oldest in-flight batch would be fatal to a librdkafka producer. */
-static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
+TEST(test_producer_continues_in_order_in_a_recreated_topic)
 {
-    (void)state;
     start(1, NULL);
     struct producer p = new_producer("t");
     assert_stored(0, &p, 0, 0);
@@ -274,9 +264,8 @@ static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
 /* The Java client keeps sending to the new leader while a request to the old leader times out, so its retry
  * can be more than five batches old. If that retry got OUT_OF_ORDER_SEQUENCE_NUMBER, the client would repeat
  * it until delivery.timeout.ms and then report stored records as failed. */
-static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **state)
+TEST(test_retry_older_than_five_batches_is_reported_as_duplicate)
 {
-    (void)state;
     start(1, NULL);
     struct producer p = new_producer("t");
     for (int32_t sequence = 0; sequence < 7; sequence++)
@@ -292,9 +281,8 @@ static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **s
 
 /* ---- expiry and the memory limit ---- */
 
-static void test_record_timestamps_do_not_affect_producer_expiry(void **state)
+TEST(test_record_timestamps_do_not_affect_producer_expiry)
 {
-    (void)state;
     start(1, NULL);
     struct producer replay = new_producer("t"), live = new_producer("t");
     replay.timestamp_ms -= 3 * (int64_t)DAY_MS;
@@ -310,9 +298,8 @@ static void expire_after_a_minute(struct node_config *config)
     config->producer_expiry_ms = MINUTE_MS;
 }
 
-static void test_producer_expiry_is_replicated_and_survives_restart(void **state)
+TEST(test_producer_expiry_is_replicated_and_survives_restart)
 {
-    (void)state;
     start(NODES, expire_after_a_minute);
     struct producer idle = new_producer("t"), expired = new_producer("t"), active = new_producer("t");
     unsigned old = leader_seen_by(0), follower = (old + 1) % NODES;
@@ -340,9 +327,8 @@ static void limit_producers(struct node_config *config)
     config->offsets_partitions = 1;
 }
 
-static void test_memory_limit_rejects_new_producers_and_keeps_the_active_ones(void **state)
+TEST(test_memory_limit_rejects_new_producers_and_keeps_the_active_ones)
 {
-    (void)state;
     start(1, limit_producers);
     kafka_client_create_topic(&clients[0], "other", 1, 1);
     struct producer first = new_producer("t"), last = first;
@@ -379,9 +365,8 @@ static struct unacked_sequences reject(struct unacked_table *t, int32_t partitio
     return earlier;
 }
 
-static void test_unacknowledged_batch_table_evicts_oldest_entry_when_full(void **state)
+TEST_WITH(test_unacknowledged_batch_table_evicts_oldest_entry_when_full, NULL, NULL)
 {
-    (void)state;
     struct unacked_pool pool;
     struct unacked_table t;
     unacked_pool_init(&pool);
@@ -396,28 +381,4 @@ static void test_unacknowledged_batch_table_evicts_oldest_entry_when_full(void *
     assert_false(reject(&t, 0, 0).any);
     unacked_table_close(&t);
     assert_int_equal(pool.idle_count, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_later_batches_get_retriable_error_until_rejected_batch_is_resent,
-                                  stop),
-        cmocka_unit_test_teardown(test_sequence_gap_is_out_of_order_after_new_producer_epoch, stop),
-        cmocka_unit_test_teardown(test_sequence_gap_is_out_of_order_after_permanent_rejection, stop),
-        cmocka_unit_test_teardown(test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_resent,
-                                  stop),
-        cmocka_unit_test_teardown(test_next_batch_is_accepted_if_another_leader_stored_the_rejected_one,
-                                  stop),
-        cmocka_unit_test_teardown(test_sequence_gap_gets_retriable_error_once_after_failover, stop),
-        cmocka_unit_test_teardown(test_leader_reports_no_sequence_gap_while_it_lacks_majority, stop),
-        cmocka_unit_test_teardown(test_later_batch_is_not_stored_before_first_batch_of_producer, stop),
-        cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
-        cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
-        cmocka_unit_test_teardown(test_record_timestamps_do_not_affect_producer_expiry, stop),
-        cmocka_unit_test_teardown(test_producer_expiry_is_replicated_and_survives_restart, stop),
-        cmocka_unit_test_teardown(test_memory_limit_rejects_new_producers_and_keeps_the_active_ones, stop),
-        cmocka_unit_test(test_unacknowledged_batch_table_evicts_oldest_entry_when_full),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,11 +3,9 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, TIMEOUT_MS = 20000, RECORDS = 10, DELETED = 4 };
 
@@ -25,6 +23,8 @@ static int setup(void **state)
     local_nodes_open(&cluster, NODES, one_rack_each);
     return 0;
 }
+
+GROUP_FIXTURE(setup, local_nodes_tear_down);
 
 static void open_node(struct kafka_client *c, uint32_t node)
 {
@@ -204,74 +204,6 @@ static bool starts_at_deleted(void *data)
 
 /* ---- tests ---- */
 
-static void test_log_start_offset_survives_failover_and_preferred_election(void **state)
-{
-    struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
-    struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
-    struct kafka_elect_leaders_response response;
-    struct kafka_client c;
-
-    (void)state;
-    open_node(&c, 1);
-    kafka_client_create_topic(&c, topic_name, 1, NODES);
-    kafka_client_close(&c);
-    struct leaders initial = leaders_as_seen_by(1);
-    uint32_t other = initial.current % NODES + 1;
-    assert_int_equal(initial.current, initial.preferred);
-
-    open_node(&c, initial.current);
-    run_until(cluster.env, try_produce, &c, TIMEOUT_MS);
-    assert_int_equal(delete_records(&c, DELETED), 0);
-    assert_int_equal(start_offset(&c), DELETED);
-    kafka_client_close(&c);
-    struct wanted_leader known_leader = {.queried_node = other};
-    run_until(cluster.env, has_other_leader, &known_leader, TIMEOUT_MS);
-    open_node(&c, other); /* This node is a follower. */
-    assert_int_equal(delete_records(&c, DELETED + 1), KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
-    kafka_client_close(&c);
-    check_hints(other, initial.current);
-
-    local_nodes_stop_node(&cluster, initial.current - 1, true);
-    struct wanted_leader w = {.queried_node = other, .not_node = initial.current};
-    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
-    run_until(cluster.env, starts_at_deleted, &w.leader, TIMEOUT_MS);
-
-    local_nodes_start_node(&cluster, initial.current - 1);
-    open_node(&c, w.leader);
-    SET_ITEMS(request.topic_partitions, &elected, 1);
-    request.timeout_ms = TIMEOUT_MS;
-    kafka_client_call(&c, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
-    assert_int_equal(response.replica_election_results.items[0].partition_result.items[0].error_code, 0);
-    kafka_client_close(&c);
-    assert_int_equal(leaders_as_seen_by(w.leader).current, initial.preferred);
-    run_until(cluster.env, starts_at_deleted, &initial.preferred, TIMEOUT_MS);
-}
-
-/* An election that cannot succeed fails at its timeout. A pending election whose client has disconnected does
- * not block the node's shutdown. */
-static void test_elect_leaders_times_out_when_preferred_replica_is_down(void **state)
-{
-    struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
-    struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
-    struct kafka_elect_leaders_response response;
-    struct kafka_client c;
-
-    (void)state;
-    uint32_t preferred_node = leaders_as_seen_by(1).preferred, other = preferred_node % NODES + 1;
-    local_nodes_stop_node(&cluster, preferred_node - 1, true);
-    struct wanted_leader w = {.queried_node = other, .not_node = preferred_node};
-    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
-    open_node(&c, other);
-    SET_ITEMS(request.topic_partitions, &elected, 1);
-    request.timeout_ms = 300;
-    kafka_client_call(&c, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
-    assert_int_equal(response.replica_election_results.items[0].partition_result.items[0].error_code,
-                     KAFKA_ERR_PREFERRED_LEADER_NOT_AVAILABLE);
-    request.timeout_ms = TIMEOUT_MS;
-    kafka_client_send(&c, KAFKA_API_ELECT_LEADERS, 2, &request);
-    kafka_client_close(&c);
-}
-
 /* Requests the metadata of one topic, or of all topics if `name` is NULL. */
 static void request_metadata(struct kafka_client *c, const char *name,
                              struct kafka_metadata_response *response)
@@ -325,7 +257,7 @@ static bool first_response_has_leader(struct kafka_client *c, const char *name)
 
 /* Some clients fail if one node does not know a topic that another node has just created. A topic with one
  * replica is ready before the other nodes have applied its creation. */
-static void test_new_topic_is_known_to_every_node(void **state)
+TEST(test_new_topic_is_known_to_every_node)
 {
     enum { ROUNDS = 20, LATE_MAX = ROUNDS / 2 };
     struct kafka_client clients[NODES];
@@ -333,7 +265,6 @@ static void test_new_topic_is_known_to_every_node(void **state)
     unsigned late = 0;
     char name[16];
 
-    (void)state;
     for (uint32_t i = 0; i < NODES; i++)
         open_node(&clients[i], i + 1);
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -351,13 +282,12 @@ static void test_new_topic_is_known_to_every_node(void **state)
 
 /* The node that responds to CreateTopics knows the leaders, and the other nodes learn them at about the same
  * time. */
-static void test_new_topic_is_listed_with_leaders_on_every_node(void **state)
+TEST(test_new_topic_is_listed_with_leaders_on_every_node)
 {
     enum { ROUNDS = 20, PARTITIONS = 6 };
     struct kafka_client clients[NODES];
     char name[16];
 
-    (void)state;
     for (uint32_t i = 0; i < NODES; i++)
         open_node(&clients[i], i + 1);
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -370,13 +300,68 @@ static void test_new_topic_is_listed_with_leaders_on_every_node(void **state)
         kafka_client_close(&clients[i]);
 }
 
-int main(void)
+TEST(test_log_start_offset_survives_failover_and_preferred_election)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_new_topic_is_known_to_every_node),
-        cmocka_unit_test(test_new_topic_is_listed_with_leaders_on_every_node),
-        cmocka_unit_test(test_log_start_offset_survives_failover_and_preferred_election),
-        cmocka_unit_test(test_elect_leaders_times_out_when_preferred_replica_is_down),
-    };
-    return cmocka_run_group_tests(tests, setup, local_nodes_tear_down);
+    struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
+    struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
+    struct kafka_elect_leaders_response response;
+    struct kafka_client c;
+
+    open_node(&c, 1);
+    kafka_client_create_topic(&c, topic_name, 1, NODES);
+    kafka_client_close(&c);
+    struct leaders initial = leaders_as_seen_by(1);
+    uint32_t other = initial.current % NODES + 1;
+    assert_int_equal(initial.current, initial.preferred);
+
+    open_node(&c, initial.current);
+    run_until(cluster.env, try_produce, &c, TIMEOUT_MS);
+    assert_int_equal(delete_records(&c, DELETED), 0);
+    assert_int_equal(start_offset(&c), DELETED);
+    kafka_client_close(&c);
+    struct wanted_leader known_leader = {.queried_node = other};
+    run_until(cluster.env, has_other_leader, &known_leader, TIMEOUT_MS);
+    open_node(&c, other); /* This node is a follower. */
+    assert_int_equal(delete_records(&c, DELETED + 1), KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    kafka_client_close(&c);
+    check_hints(other, initial.current);
+
+    local_nodes_stop_node(&cluster, initial.current - 1, true);
+    struct wanted_leader w = {.queried_node = other, .not_node = initial.current};
+    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
+    run_until(cluster.env, starts_at_deleted, &w.leader, TIMEOUT_MS);
+
+    local_nodes_start_node(&cluster, initial.current - 1);
+    open_node(&c, w.leader);
+    SET_ITEMS(request.topic_partitions, &elected, 1);
+    request.timeout_ms = TIMEOUT_MS;
+    kafka_client_call(&c, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
+    assert_int_equal(response.replica_election_results.items[0].partition_result.items[0].error_code, 0);
+    kafka_client_close(&c);
+    assert_int_equal(leaders_as_seen_by(w.leader).current, initial.preferred);
+    run_until(cluster.env, starts_at_deleted, &initial.preferred, TIMEOUT_MS);
+}
+
+/* An election that cannot succeed fails at its timeout. A pending election whose client has disconnected does
+ * not block the node's shutdown. */
+TEST(test_elect_leaders_times_out_when_preferred_replica_is_down)
+{
+    struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
+    struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
+    struct kafka_elect_leaders_response response;
+    struct kafka_client c;
+
+    uint32_t preferred_node = leaders_as_seen_by(1).preferred, other = preferred_node % NODES + 1;
+    local_nodes_stop_node(&cluster, preferred_node - 1, true);
+    struct wanted_leader w = {.queried_node = other, .not_node = preferred_node};
+    run_until(cluster.env, has_other_leader, &w, TIMEOUT_MS);
+    open_node(&c, other);
+    SET_ITEMS(request.topic_partitions, &elected, 1);
+    request.timeout_ms = 300;
+    kafka_client_call(&c, KAFKA_API_ELECT_LEADERS, 2, &request, &response);
+    assert_int_equal(response.replica_election_results.items[0].partition_result.items[0].error_code,
+                     KAFKA_ERR_PREFERRED_LEADER_NOT_AVAILABLE);
+    request.timeout_ms = TIMEOUT_MS;
+    kafka_client_send(&c, KAFKA_API_ELECT_LEADERS, 2, &request);
+    kafka_client_close(&c);
 }

@@ -3,12 +3,10 @@
 #include "node/coordinator/offsets.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <time.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LONG_LIST = KAFKA_REQUEST_MAX_COUNT - 1, MANY = 300 };
 
@@ -34,7 +32,9 @@ static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
     return least;
 }
 
-static void test_metadata_lists_repeated_topic_once(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_metadata_lists_repeated_topic_once)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 50 };
@@ -54,7 +54,7 @@ static void test_metadata_lists_repeated_topic_once(void **state)
 }
 
 /* The node must not compare each list entry with every partition. */
-static void test_describe_log_dirs_cost_is_independent_of_partition_count(void **state)
+TEST(test_describe_log_dirs_cost_is_independent_of_partition_count)
 {
     struct kafka_node *n = *state;
     static int32_t indexes[LONG_LIST];
@@ -97,7 +97,7 @@ static int32_t count_groups(struct kafka_node *n, const char *state, const char 
     return response.groups.count;
 }
 
-static void test_list_groups_filter_cost_is_independent_of_group_count(void **state)
+TEST(test_list_groups_filter_cost_is_independent_of_group_count)
 {
     struct kafka_node *n = *state;
     static struct kafka_string states[LONG_LIST];
@@ -121,7 +121,7 @@ static void test_list_groups_filter_cost_is_independent_of_group_count(void **st
 }
 
 /* Each deletion writes one record per offset of the group, so duplicates would be expensive. */
-static void test_delete_groups_deletes_repeated_group_once(void **state)
+TEST(test_delete_groups_deletes_repeated_group_once)
 {
     struct kafka_node *n = *state;
     struct kafka_string names[] = {kafka_string_of("again"), kafka_string_of("agai"),
@@ -162,7 +162,7 @@ static void commit_many(struct kafka_node *n, const char *group, uint32_t first)
 }
 
 /* In a group of a thousand consumers, fetching one offset must not scan the offsets of all the others. */
-static void test_offset_fetch_cost_is_independent_of_group_size(void **state)
+TEST(test_offset_fetch_cost_is_independent_of_group_size)
 {
     struct kafka_node *n = *state;
     int32_t index = 0;
@@ -191,7 +191,7 @@ static double rejection_cost_ms(struct kafka_node *n, int16_t key, const void *r
     return ms;
 }
 
-static void test_offset_fetch_stops_once_response_is_too_large(void **state)
+TEST(test_offset_fetch_stops_once_response_is_too_large)
 {
     struct kafka_node *n = *state;
     enum { TOO_MANY = 20, MOST = 1000, COMMITS = 5 };
@@ -209,17 +209,4 @@ static void test_offset_fetch_stops_once_response_is_too_large(void **state)
     double baseline_ms = rejection_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request);
     SET_ITEMS(request.groups, groups, MOST);
     assert_in_range(rejection_cost_ms(n, KAFKA_API_OFFSET_FETCH, &request), 0, 4 * baseline_ms);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_metadata_lists_repeated_topic_once),
-        cmocka_unit_test(test_describe_log_dirs_cost_is_independent_of_partition_count),
-        cmocka_unit_test(test_list_groups_filter_cost_is_independent_of_group_count),
-        cmocka_unit_test(test_delete_groups_deletes_repeated_group_once),
-        cmocka_unit_test(test_offset_fetch_cost_is_independent_of_group_size),
-        cmocka_unit_test(test_offset_fetch_stops_once_response_is_too_large),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

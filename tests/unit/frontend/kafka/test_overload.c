@@ -3,10 +3,8 @@
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { VERSION = 9, CAPACITY_BYTES = 4096, LARGE = 3000, SMALL = 10, BATCHES = 4, NO_PRODUCER = -1 };
 
@@ -59,9 +57,8 @@ static void assert_order_is_kept(struct kafka_client *c, const char *topic, int6
         assert_response(c, sent[i], KAFKA_ERR_NONE, round * BATCHES + i);
 }
 
-static void test_small_batches_do_not_overtake_waiting_large_batch(void **state)
+TEST(test_small_batches_do_not_overtake_waiting_large_batch)
 {
-    (void)state;
     struct local_nodes cluster;
     struct kafka_client c;
     local_nodes_open(&cluster, 1, limit_capacity);
@@ -77,9 +74,8 @@ static void test_small_batches_do_not_overtake_waiting_large_batch(void **state)
 }
 
 /* A batch that has timed out must not be retried: its topic name was freed with the request. */
-static void test_waiting_batch_is_not_stored_after_timeout(void **state)
+TEST(test_waiting_batch_is_not_stored_after_timeout)
 {
-    (void)state;
     /* With this sync time, capacity becomes free after the request times out but before the batch would be
      * retried. */
     enum { SYNC_NS = 2 * 1000000 };
@@ -99,12 +95,4 @@ static void test_waiting_batch_is_not_stored_after_timeout(void **state)
     assert_response(&c, last, KAFKA_ERR_NONE, 1);
     kafka_client_close(&c);
     local_nodes_close(&cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_small_batches_do_not_overtake_waiting_large_batch),
-        cmocka_unit_test(test_waiting_batch_is_not_stored_after_timeout)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

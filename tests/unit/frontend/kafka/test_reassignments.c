@@ -2,10 +2,8 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, TIMEOUT_MS = 20000, CANCEL = -1 };
 
@@ -53,7 +51,7 @@ static void assert_factors(const char *topic, json_int_t real, json_int_t declar
     client_close(&c);
 }
 
-static void test_assignment_of_two_nodes_gets_a_third(void **state)
+TEST(test_assignment_of_two_nodes_gets_a_third)
 {
     struct kafka_create_topics_request_assignment assignments[] = {{0, {IDS(2, 1)}}, {1, {IDS(3, 2)}}};
     struct kafka_create_topics_request_topic topic = {
@@ -64,7 +62,6 @@ static void test_assignment_of_two_nodes_gets_a_third(void **state)
     struct kafka_metadata_request lookup = kafka_metadata_request_default;
     struct kafka_metadata_response found;
 
-    (void)state;
     SET_ITEMS(topic.assignments, assignments, 2);
     SET_ITEMS(request.topics, &topic, 1);
     kafka_client_call(&client, KAFKA_API_CREATE_TOPICS, 7, &request, &response);
@@ -127,11 +124,10 @@ static bool shows_new_replica_offline(void *data)
     return true;
 }
 
-static void test_pending_move_is_listed_until_cancelled(void **state)
+TEST(test_pending_move_is_listed_until_cancelled)
 {
     struct kafka_list_reassignments_response listed;
 
-    (void)state;
     create_assigned("1, 2");
     local_nodes_stop_node(&cluster, 2, true);
     assert_int_equal(alter(false, IDS(1, 2, 3)), KAFKA_ERR_INVALID_REPLICATION_FACTOR);
@@ -160,10 +156,9 @@ static bool shows_one_and_two(void *in_sync)
     return p->leader_id == 1 && p->isr_nodes.count == *(int32_t *)in_sync;
 }
 
-static void test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure(void **state)
+TEST(test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure)
 {
     struct kafka_list_reassignments_response listed;
-    (void)state;
     create_assigned("1, 2, 3");
     assert_int_equal(alter(true, IDS(1, 2)), 0);
     assert_int_equal(alter(false, IDS(1, 2)), 0);
@@ -193,9 +188,8 @@ static bool shows_two_and_three(void *data)
     return p->isr_nodes.count == 2 && p->replica_nodes.items[0] == 2 && p->replica_nodes.items[1] == 3;
 }
 
-static void test_spare_gives_up_its_leadership_to_an_assigned_node(void **state)
+TEST(test_spare_gives_up_its_leadership_to_an_assigned_node)
 {
-    (void)state;
     create_assigned("1");
     assert_int_equal(alter(true, IDS(2, 3)), 0);
     run_until(cluster.env, shows_two_and_three, NULL, TIMEOUT_MS);
@@ -214,41 +208,26 @@ static int16_t change_throttle(int8_t operation)
     return response.responses.items[0].error_code;
 }
 
-static void test_broker_throttle_can_be_set_and_deleted(void **state)
+TEST(test_broker_throttle_can_be_set_and_deleted)
 {
     enum { SET = 0, DELETE = 1, APPEND = 2 };
-    (void)state;
     assert_int_equal(change_throttle(SET), 0);
     assert_int_equal(change_throttle(APPEND), KAFKA_ERR_INVALID_CONFIG);
     assert_int_equal(change_throttle(DELETE), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     local_nodes_open(&cluster, NODES, NULL);
     kafka_client_open(&client, cluster.env, node_kafka_port(cluster.nodes[0]));
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     kafka_client_close(&client);
     local_nodes_close(&cluster);
     return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_assignment_of_two_nodes_gets_a_third),
-        TEST(test_pending_move_is_listed_until_cancelled),
-        TEST(test_reassignment_to_two_nodes_keeps_a_spare_and_shows_its_failure),
-        TEST(test_spare_gives_up_its_leadership_to_an_assigned_node),
-        TEST(test_broker_throttle_can_be_set_and_deleted),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_FIXTURE(setup, teardown);

@@ -3,11 +3,9 @@
 #include "proto/batch.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void build_batch(struct bytes *out, unsigned count, int64_t timestamp_ms,
                         const struct batch_options *options)
@@ -74,7 +72,9 @@ static const struct kafka_fetch_response_partition *wait_fetch(struct kafka_clie
     return &response->responses.items[0].partitions.items[0];
 }
 
-static void test_fetch_returns_produced_batches(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_fetch_returns_produced_batches)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -136,7 +136,7 @@ static int64_t count_records(const struct kafka_fetch_response_partition *p)
 
 /* The partitions are read concurrently, from files and from the cache. The response must have the right
  * records for each partition, in the order of the request. */
-static void test_fetch_of_many_partitions_keeps_request_order(void **state)
+TEST(test_fetch_of_many_partitions_keeps_request_order)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -162,7 +162,7 @@ static void test_fetch_of_many_partitions_keeps_request_order(void **state)
         assert_int_equal(response.responses.items[i].partitions.items[0].records.size, 0);
 }
 
-static void test_long_poll_fetch_returns_new_records(void **state)
+TEST(test_long_poll_fetch_returns_new_records)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -177,7 +177,7 @@ static void test_long_poll_fetch_returns_new_records(void **state)
 }
 
 /* A waiting fetch delays later responses on the same connection. */
-static void test_responses_follow_request_order(void **state)
+TEST(test_responses_follow_request_order)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -192,7 +192,7 @@ static void test_responses_follow_request_order(void **state)
     kafka_client_wait(c, second, KAFKA_API_API_VERSIONS, 0, &versions);
 }
 
-static void test_produce_with_invalid_batch_is_rejected(void **state)
+TEST(test_produce_with_invalid_batch_is_rejected)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -222,7 +222,7 @@ static void test_produce_with_invalid_batch_is_rejected(void **state)
 }
 
 /* A retried batch gets the offset of the original. */
-static void test_idempotent_retry_returns_original_offset(void **state)
+TEST(test_idempotent_retry_returns_original_offset)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -244,7 +244,7 @@ static void test_idempotent_retry_returns_original_offset(void **state)
     bytes_close(&batch);
 }
 
-static void test_list_offsets_finds_offset_by_timestamp(void **state)
+TEST(test_list_offsets_finds_offset_by_timestamp)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -273,7 +273,7 @@ static void test_list_offsets_finds_offset_by_timestamp(void **state)
     assert_int_equal(response.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_UNKNOWN_LEADER_EPOCH);
 }
 
-static void test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset(void **state)
+TEST(test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -300,19 +300,4 @@ static void test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset
     kafka_client_call(c, KAFKA_API_LIST_OFFSETS, 7, &request, &response);
     assert_int_equal(response.topics.items[0].partitions.items[0].offset, 777);
     assert_int_equal(response.topics.items[0].partitions.items[0].timestamp, 1777);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fetch_returns_produced_batches),
-        cmocka_unit_test(test_fetch_of_many_partitions_keeps_request_order),
-        cmocka_unit_test(test_long_poll_fetch_returns_new_records),
-        cmocka_unit_test(test_responses_follow_request_order),
-        cmocka_unit_test(test_produce_with_invalid_batch_is_rejected),
-        cmocka_unit_test(test_idempotent_retry_returns_original_offset),
-        cmocka_unit_test(test_list_offsets_finds_offset_by_timestamp),
-        cmocka_unit_test(test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

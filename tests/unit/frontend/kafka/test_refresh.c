@@ -5,9 +5,10 @@
 #include "node/env/sabotage.h"
 #include "proto/util/units.h"
 #include "tests/sim/env/env_sim.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
+
+#include "tests/runner/c_test.h"
 
 enum { HOSTS = 3, STEP_MS = 100, STALL_MS = 1500, REFRESHED_MS = 6000, RECOVERY_MS = 4000 };
 
@@ -129,24 +130,21 @@ static const char *run_outages(uint64_t seed, unsigned cores_per_host, unsigned 
     return violation != NULL ? violation : "";
 }
 
-static void test_clients_leave_a_flapping_host_with_few_closings(void **state)
+TEST(test_clients_leave_a_flapping_host_with_few_closings)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 3; seed++)
         assert_string_equal(run_outages(seed, 1, 8, SABOTAGE_NONE), "");
 }
 
 /* Among 18 cores, most do not watch each other (consensus/peers/presence.h). */
-static void test_cores_that_do_not_watch_the_host_close_too(void **state)
+TEST(test_cores_that_do_not_watch_the_host_close_too)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 2; seed++)
         assert_string_equal(run_outages(seed, 6, 1, SABOTAGE_NONE), "");
 }
 
-static void test_sabotages_are_detected(void **state)
+TEST(test_sabotages_are_detected)
 {
-    (void)state;
     assert_string_equal(run_outages(2, 1, 8, SABOTAGE_REFRESH_OMITTED),
                         "a client has not left the silent host");
     assert_string_equal(run_outages(2, 1, 8, SABOTAGE_REFRESH_UNLIMITED), "too many closings");
@@ -159,9 +157,8 @@ static void send_produce(struct kafka_client *c)
     kafka_client_send(c, KAFKA_API_PRODUCE, 7, &request);
 }
 
-static void test_idle_producer_keeps_a_connection_until_it_produces(void **state)
+TEST(test_idle_producer_keeps_a_connection_until_it_produces)
 {
-    (void)state;
     enum { FIRST_BLOCKED, SECOND_BLOCKED, FIRST_POLLING, SECOND_LATE, PRODUCERS };
     struct kafka_client c[PRODUCERS];
     start(1, 1, SABOTAGE_NONE);
@@ -186,15 +183,4 @@ static void test_idle_producer_keeps_a_connection_until_it_produces(void **state
         kafka_client_close(&c[i]);
     recover();
     stop();
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_clients_leave_a_flapping_host_with_few_closings),
-        cmocka_unit_test(test_cores_that_do_not_watch_the_host_close_too),
-        cmocka_unit_test(test_sabotages_are_detected),
-        cmocka_unit_test(test_idle_producer_keeps_a_connection_until_it_produces),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TOPICS = 6, BATCHES = 4, CACHE_BYTES = 64 * 1024, NO_LIMIT = INT32_MAX };
 
@@ -64,6 +62,8 @@ static int tear_down(void **state)
     kafka_client_close(&client);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 struct fetch {
     int32_t max_bytes, partition_max_bytes, min_bytes, max_wait_ms;
@@ -124,11 +124,10 @@ static void check_limits(struct fetch *f)
         assert_in_range(f->sizes[i], 0, larger(f->partition_max_bytes, 0));
 }
 
-static void test_fetch_exceeds_size_limits_only_for_its_first_batch(void **state)
+TEST(test_fetch_exceeds_size_limits_only_for_its_first_batch)
 {
     static const int32_t limits[] = {-1, 0, 1, 200, 6000, 31000, 40000, 65000, 100000, 200000, NO_LIMIT};
     enum { LIMITS = sizeof(limits) / sizeof(limits[0]) };
-    (void)state;
     for (unsigned first = 0; first < TOPICS; first++) {
         for (unsigned i = 0; i < LIMITS * LIMITS; i++) {
             struct fetch f = {.max_bytes = limits[i / LIMITS], .partition_max_bytes = limits[i % LIMITS]};
@@ -139,9 +138,8 @@ static void test_fetch_exceeds_size_limits_only_for_its_first_batch(void **state
     }
 }
 
-static void test_fetch_skips_oversized_batches_but_serves_later_partitions(void **state)
+TEST(test_fetch_skips_oversized_batches_but_serves_later_partitions)
 {
-    (void)state;
     struct fetch f = {.max_bytes = NO_LIMIT, .partition_max_bytes = 6000};
     fetch(&f);
     const int32_t expected[TOPICS] = {batch_bytes[0],          BATCHES * batch_bytes[1], 0, batch_bytes[3], 0,
@@ -149,18 +147,16 @@ static void test_fetch_skips_oversized_batches_but_serves_later_partitions(void 
     assert_memory_equal(f.sizes, expected, sizeof(expected));
 }
 
-static void test_fetch_returns_all_batches_when_they_exactly_fit_limits(void **state)
+TEST(test_fetch_returns_all_batches_when_they_exactly_fit_limits)
 {
-    (void)state;
     struct fetch f = {.partition_max_bytes = BATCHES * batch_bytes[4]};
     for (unsigned i = 0; i < TOPICS; i++)
         f.max_bytes += BATCHES * batch_bytes[i];
     assert_int_equal(fetch(&f), f.max_bytes);
 }
 
-static void test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached(void **state)
+TEST(test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached)
 {
-    (void)state;
     struct fetch f = {.max_bytes = NO_LIMIT,
                       .partition_max_bytes = NO_LIMIT,
                       .min_bytes = 1000,
@@ -173,7 +169,7 @@ static void test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached(void **s
 
 /* The node creates only 64 topics of a request at a time. The timeout must not restart for each group of
  * 64. */
-static void test_create_topics_applies_one_timeout_to_all_topics(void **state)
+TEST_WITH(test_create_topics_applies_one_timeout_to_all_topics, NULL, NULL)
 {
     enum { COUNT = 200, TIMEOUT_MS = 2000 };
     static struct kafka_create_topics_request_topic topics[COUNT];
@@ -182,7 +178,6 @@ static void test_create_topics_applies_one_timeout_to_all_topics(void **state)
     struct kafka_create_topics_response response;
     struct local_nodes three;
     struct kafka_client c;
-    (void)state;
     for (unsigned i = 0; i < COUNT; i++) {
         snprintf(many[i], sizeof(many[i]), "many-%u", i);
         topics[i] = kafka_create_topics_request_topic_default;
@@ -202,17 +197,4 @@ static void test_create_topics_applies_one_timeout_to_all_topics(void **state)
         assert_int_not_equal(response.topics.items[i].error_code, KAFKA_ERR_NONE);
     kafka_client_close(&c);
     local_nodes_close(&three);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_fetch_exceeds_size_limits_only_for_its_first_batch),
-        TEST(test_fetch_skips_oversized_batches_but_serves_later_partitions),
-        TEST(test_fetch_returns_all_batches_when_they_exactly_fit_limits),
-        TEST(test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached),
-        cmocka_unit_test(test_create_topics_applies_one_timeout_to_all_topics),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,8 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LIFETIME_MS = 60000 };
 
@@ -79,6 +77,8 @@ static int tear_down(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up_enforcing, tear_down);
+
 static void assert_is_served(struct kafka_client *c)
 {
     struct kafka_metadata_response response;
@@ -96,7 +96,7 @@ static void assert_closes_without_response(struct kafka_client *c)
 
 /* ---- the first login ---- */
 
-static void test_login_admits_requests(void **state)
+TEST(test_login_admits_requests)
 {
     struct fixture *f = *state;
     struct kafka_api_versions_response versions;
@@ -107,14 +107,14 @@ static void test_login_admits_requests(void **state)
     assert_is_served(&f->client);
 }
 
-static void test_wrong_password_fails_and_closes(void **state)
+TEST(test_wrong_password_fails_and_closes)
 {
     struct fixture *f = *state;
     assert_int_equal(kafka_client_login(&f->client, "alice", "wrong"), KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
     assert_closes_without_response(&f->client);
 }
 
-static void test_request_behind_failed_login_is_not_served(void **state)
+TEST_WITH(test_request_behind_failed_login_is_not_served, set_up_permissive, tear_down)
 {
     struct fixture *f = *state;
     const struct kafka_sasl_authenticate_request request = {{(const unsigned char *)"junk", 4}};
@@ -127,7 +127,7 @@ static void test_request_behind_failed_login_is_not_served(void **state)
     assert_closes_without_response(&f->client);
 }
 
-static void test_handshake_lists_mechanisms_when_one_is_unavailable(void **state)
+TEST(test_handshake_lists_mechanisms_when_one_is_unavailable)
 {
     struct fixture *f = *state;
     static const char *const unavailable[] = {"PLAIN", "OAUTHBEARER", "GSSAPI", "scram-sha-256", ""};
@@ -144,7 +144,7 @@ static void test_handshake_lists_mechanisms_when_one_is_unavailable(void **state
     }
 }
 
-static void test_requests_out_of_order_fail(void **state)
+TEST(test_requests_out_of_order_fail)
 {
     struct fixture *f = *state;
     assert_int_equal(kafka_client_authenticate(&f->client, "", 0).error_code, KAFKA_ERR_ILLEGAL_SASL_STATE);
@@ -156,7 +156,7 @@ static void test_requests_out_of_order_fail(void **state)
     assert_closes_without_response(&f->client);
 }
 
-static void test_request_during_first_exchange_closes(void **state)
+TEST(test_request_during_first_exchange_closes)
 {
     struct fixture *f = *state;
     struct scram_client scram;
@@ -186,7 +186,7 @@ static void start_bare_exchange(struct kafka_client *c, struct scram_client *scr
     scram_client_receive(scram, c->frame.data, c->frame.size);
 }
 
-static void test_bare_tokens_log_in(void **state)
+TEST(test_bare_tokens_log_in)
 {
     struct fixture *f = *state;
     struct scram_client scram;
@@ -199,7 +199,7 @@ static void test_bare_tokens_log_in(void **state)
     assert_is_served(&f->client);
 }
 
-static void test_short_bare_token_closes(void **state)
+TEST(test_short_bare_token_closes)
 {
     struct fixture *f = *state;
     struct scram_client scram;
@@ -210,7 +210,7 @@ static void test_short_bare_token_closes(void **state)
 
 /* The bytes behind the last token were once measured as a token, which may be shorter than a request header.
  */
-static void test_empty_frame_behind_last_bare_token_closes(void **state)
+TEST(test_empty_frame_behind_last_bare_token_closes)
 {
     enum { LENGTH_SIZE = 4 };
     struct fixture *f = *state;
@@ -229,7 +229,7 @@ static void test_empty_frame_behind_last_bare_token_closes(void **state)
 /* ---- re-authentication ---- */
 
 /* Lesson: a session stayed usable after its credential had expired, because only a request checked that. */
-static void test_idle_session_closes_at_expiry_unless_renewed(void **state)
+TEST(test_idle_session_closes_at_expiry_unless_renewed)
 {
     struct fixture *f = *state;
     assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
@@ -244,7 +244,7 @@ static void test_idle_session_closes_at_expiry_unless_renewed(void **state)
 }
 
 /* Java sends the handshake behind its requests in flight, and other clients continue to send requests. */
-static void test_requests_are_served_during_renewal(void **state)
+TEST(test_requests_are_served_during_renewal)
 {
     struct fixture *f = *state;
     struct kafka_client *c = &f->client;
@@ -276,7 +276,7 @@ static void test_requests_are_served_during_renewal(void **state)
     assert_is_served(c);
 }
 
-static void test_renewal_fails_with_another_user_or_mechanism(void **state)
+TEST(test_renewal_fails_with_another_user_or_mechanism)
 {
     struct fixture *f = *state;
     assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
@@ -302,7 +302,7 @@ static void send_first_token(struct fixture *f)
     kafka_client_send(&f->client, KAFKA_API_SASL_AUTHENTICATE, 2, &request);
 }
 
-static void test_restarted_node_closes_without_error_until_it_has_the_users(void **state)
+TEST_WITH(test_restarted_node_closes_without_error_until_it_has_the_users, set_up_three, tear_down)
 {
     struct fixture *f = *state;
     struct client admin;
@@ -320,7 +320,7 @@ static void test_restarted_node_closes_without_error_until_it_has_the_users(void
     assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
 }
 
-static void test_login_waits_for_node_that_is_about_to_be_ready(void **state)
+TEST_WITH(test_login_waits_for_node_that_is_about_to_be_ready, set_up_three, tear_down)
 {
     struct fixture *f = *state;
     local_nodes_stop_node(&f->cluster, 0, false);
@@ -331,7 +331,7 @@ static void test_login_waits_for_node_that_is_about_to_be_ready(void **state)
 
 /* ---- other modes ---- */
 
-static void test_permissive_node_serves_anonymous_clients_and_checks_logins(void **state)
+TEST_WITH(test_permissive_node_serves_anonymous_clients_and_checks_logins, set_up_permissive, tear_down)
 {
     struct fixture *f = *state;
     assert_is_served(&f->client);
@@ -345,35 +345,10 @@ static void test_permissive_node_serves_anonymous_clients_and_checks_logins(void
     assert_is_served(&f->client);
 }
 
-static void test_open_node_reports_illegal_state_and_continues(void **state)
+TEST_WITH(test_open_node_reports_illegal_state_and_continues, set_up_open, tear_down)
 {
     struct fixture *f = *state;
     assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_ILLEGAL_SASL_STATE);
     assert_int_equal(kafka_client_authenticate(&f->client, "", 0).error_code, KAFKA_ERR_ILLEGAL_SASL_STATE);
     assert_is_served(&f->client);
-}
-
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_login_admits_requests, set_up_enforcing),
-        TEST(test_wrong_password_fails_and_closes, set_up_enforcing),
-        TEST(test_request_behind_failed_login_is_not_served, set_up_permissive),
-        TEST(test_handshake_lists_mechanisms_when_one_is_unavailable, set_up_enforcing),
-        TEST(test_requests_out_of_order_fail, set_up_enforcing),
-        TEST(test_request_during_first_exchange_closes, set_up_enforcing),
-        TEST(test_bare_tokens_log_in, set_up_enforcing),
-        TEST(test_short_bare_token_closes, set_up_enforcing),
-        TEST(test_empty_frame_behind_last_bare_token_closes, set_up_enforcing),
-        TEST(test_idle_session_closes_at_expiry_unless_renewed, set_up_enforcing),
-        TEST(test_requests_are_served_during_renewal, set_up_enforcing),
-        TEST(test_renewal_fails_with_another_user_or_mechanism, set_up_enforcing),
-        TEST(test_restarted_node_closes_without_error_until_it_has_the_users, set_up_three),
-        TEST(test_login_waits_for_node_that_is_about_to_be_ready, set_up_three),
-        TEST(test_permissive_node_serves_anonymous_clients_and_checks_logins, set_up_permissive),
-        TEST(test_open_node_reports_illegal_state_and_continues, set_up_open),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

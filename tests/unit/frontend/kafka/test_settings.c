@@ -3,10 +3,8 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
 #include <ctype.h>
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct kafka_describe_configs_response_result
 describe_configs(struct kafka_node *n, int16_t version, int8_t type, const char *name, const char *only)
@@ -27,7 +25,9 @@ describe_configs(struct kafka_node *n, int16_t version, int8_t type, const char 
     return response.results.items[0];
 }
 
-static void test_loggers_and_client_metrics_have_no_settings(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_loggers_and_client_metrics_have_no_settings)
 {
     for (int8_t type = 8; type <= 16; type += 8) {
         struct kafka_describe_configs_response_result result = describe_configs(*state, 4, type, "1", NULL);
@@ -70,7 +70,7 @@ static int16_t change(struct kafka_node *n, const char *topic, const char *name,
     return response.responses.items[0].error_code;
 }
 
-static void test_incremental_alter_configs_changes_only_listed_settings(void **state)
+TEST(test_incremental_alter_configs_changes_only_listed_settings)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "set", 1, 1);
@@ -90,7 +90,7 @@ static void test_incremental_alter_configs_changes_only_listed_settings(void **s
     assert_int_equal(kafka_client_delete_topic(&n->client, "set"), 0);
 }
 
-static void test_ignored_kafka_settings_are_validated_and_can_be_read_back(void **state)
+TEST(test_ignored_kafka_settings_are_validated_and_can_be_read_back)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "inert", 1, 1);
@@ -112,7 +112,7 @@ static void test_ignored_kafka_settings_are_validated_and_can_be_read_back(void 
     assert_int_equal(kafka_client_delete_topic(&n->client, "inert"), 0);
 }
 
-static void test_list_valued_settings_support_append_and_subtract(void **state)
+TEST(test_list_valued_settings_support_append_and_subtract)
 {
     enum { APPEND = 2, SUBTRACT = 3 };
     static const char replicas[] = "leader.replication.throttled.replicas";
@@ -135,12 +135,12 @@ static void test_list_valued_settings_support_append_and_subtract(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
 }
 
-static void test_internal_topic_is_described_as_compacted(void **state)
+TEST(test_internal_topic_is_described_as_compacted)
 {
     assert_setting(*state, "__consumer_offsets", "cleanup.policy", "compact", 1);
 }
 
-static void test_one_request_can_describe_many_topics(void **state)
+TEST(test_one_request_can_describe_many_topics)
 {
     enum { ALLOWED = 4096, COUNT = ALLOWED + 100 };
     static struct kafka_describe_configs_request_resource resources[COUNT];
@@ -168,7 +168,7 @@ static void test_one_request_can_describe_many_topics(void **state)
 }
 
 /* AlterConfigs replaces the complete configuration: omitted settings revert to their defaults. */
-static void test_alter_configs_resets_omitted_settings(void **state)
+TEST(test_alter_configs_resets_omitted_settings)
 {
     struct kafka_node *n = *state;
     struct kafka_alter_configs_request_config config = {kafka_string_of("retention.bytes"),
@@ -191,7 +191,7 @@ static void test_alter_configs_resets_omitted_settings(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "replaced"), 0);
 }
 
-static void test_describe_configs_of_broker_returns_read_only_settings(void **state)
+TEST(test_describe_configs_of_broker_returns_read_only_settings)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_configs_response_result result = describe_configs(n, 1, 4, "1", NULL);
@@ -220,7 +220,7 @@ static int16_t produce_large(struct kafka_node *n, const char *topic)
     return response.responses.items[0].partition_responses.items[0].error_code;
 }
 
-static void test_cluster_default_applies_to_topics_without_own_value(void **state)
+TEST(test_cluster_default_applies_to_topics_without_own_value)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "old", 1, 1);
@@ -247,7 +247,7 @@ static void test_cluster_default_applies_to_topics_without_own_value(void **stat
     assert_setting(n, "old", "max.message.bytes", "1048588", 5);
 }
 
-static void test_cluster_default_that_conflicts_with_topic_is_rejected(void **state)
+TEST(test_cluster_default_that_conflicts_with_topic_is_rejected)
 {
     static const char max_lag[] = "log.cleaner.max.compaction.lag.ms";
     struct kafka_node *n = *state;
@@ -260,7 +260,7 @@ static void test_cluster_default_that_conflicts_with_topic_is_rejected(void **st
     assert_int_equal(change(n, "", max_lag, 1, NULL, false), 0);
 }
 
-static void test_list_operation_on_topic_starts_from_cluster_default(void **state)
+TEST(test_list_operation_on_topic_starts_from_cluster_default)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "listed", 1, 1);
@@ -270,7 +270,7 @@ static void test_list_operation_on_topic_starts_from_cluster_default(void **stat
     assert_setting(n, "listed", "cleanup.policy", "compact", 1);
 }
 
-static void test_static_invalid_and_per_broker_settings_are_rejected(void **state)
+TEST(test_static_invalid_and_per_broker_settings_are_rejected)
 {
     struct kafka_node *n = *state;
     assert_int_equal(change(n, "1", "log.retention.ms", 0, "1", false), KAFKA_ERR_INVALID_REQUEST);
@@ -293,7 +293,7 @@ static int32_t partitions_of(struct kafka_node *n, const char *name)
     return response.topics.items[0].partitions.count;
 }
 
-static void test_creation_defaults_override_node_settings(void **state)
+TEST(test_creation_defaults_override_node_settings)
 {
     struct kafka_node *n = *state;
     assert_int_equal(change(n, "", "num.partitions", 0, "5", false), 0);
@@ -303,24 +303,4 @@ static void test_creation_defaults_override_node_settings(void **state)
     kafka_client_ensure_topic(&n->client, "wanted");
     assert_int_equal(partitions_of(n, "wanted"), 5);
     assert_int_equal(change(n, "", "num.partitions", 1, NULL, false), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_loggers_and_client_metrics_have_no_settings),
-        cmocka_unit_test(test_incremental_alter_configs_changes_only_listed_settings),
-        cmocka_unit_test(test_ignored_kafka_settings_are_validated_and_can_be_read_back),
-        cmocka_unit_test(test_list_valued_settings_support_append_and_subtract),
-        cmocka_unit_test(test_internal_topic_is_described_as_compacted),
-        cmocka_unit_test(test_one_request_can_describe_many_topics),
-        cmocka_unit_test(test_alter_configs_resets_omitted_settings),
-        cmocka_unit_test(test_describe_configs_of_broker_returns_read_only_settings),
-        cmocka_unit_test(test_cluster_default_applies_to_topics_without_own_value),
-        cmocka_unit_test(test_cluster_default_that_conflicts_with_topic_is_rejected),
-        cmocka_unit_test(test_list_operation_on_topic_starts_from_cluster_default),
-        cmocka_unit_test(test_static_invalid_and_per_broker_settings_are_rejected),
-        cmocka_unit_test(test_creation_defaults_override_node_settings),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -12,11 +12,9 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     SEED = 91,
@@ -112,15 +110,16 @@ static void start(const char *settings, unsigned records)
         publish(records);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     disconnect(a);
     disconnect(b);
     publisher_destroy(publisher.publisher);
     access_node_close(&nodes);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 /* ---- requests ---- */
 
@@ -241,9 +240,8 @@ static void rejoin_after_election(void)
 
 /* ---- tests ---- */
 
-static void test_ack_types_settle_their_records(void **state)
+TEST(test_ack_types_settle_their_records)
 {
-    (void)state;
     start("max-attempts=3", 10);
     assert_string_equal(fetch(a, 5), "[0-4#1]");
     assert_string_equal(fetch(b, 2), "[5-6#1]");
@@ -258,12 +256,11 @@ static void test_ack_types_settle_their_records(void **state)
     assert_int_equal(local_nodes_metric(cluster, a->node, "flotilla_share_fetched_records_total"), 12);
 }
 
-static void test_member_is_listed_with_its_records_and_can_be_closed(void **state)
+TEST(test_member_is_listed_with_its_records_and_can_be_closed)
 {
     json_t *list;
     const char *protocol, *connection;
     int held;
-    (void)state;
     start("", 10);
     assert_string_equal(fetch(a, 3), "[0-2#1]");
     assert_int_equal(client_run(&nodes.admin, &list, "listConsumers", "{'queue': 'g@t'}"), 0);
@@ -278,9 +275,8 @@ static void test_member_is_listed_with_its_records_and_can_be_closed(void **stat
     assert_string_equal(fetch(b, 3), "[0-2#2]");
 }
 
-static void test_messages_sent_to_the_queue_arrive_in_the_first_partition(void **state)
+TEST(test_messages_sent_to_the_queue_arrive_in_the_first_partition)
 {
-    (void)state;
     start("", 0);
     assert_string_equal(fetch(a, 5), "");
     test_publish(&publisher, "g@t", 2);
@@ -292,9 +288,8 @@ static void test_messages_sent_to_the_queue_arrive_in_the_first_partition(void *
     assert_int_equal(visitor_describe(&admin, queue_id).acknowledged, 2);
 }
 
-static void test_invalid_acks_change_nothing(void **state)
+TEST(test_invalid_acks_change_nothing)
 {
-    (void)state;
     start("", 6);
     fetch(a, 3);
     fetch(b, 3);
@@ -310,9 +305,8 @@ static void test_invalid_acks_change_nothing(void **state)
     assert_int_equal(ack(a, 0, 2, "A"), KAFKA_ERR_INVALID_RECORD_STATE);
 }
 
-static void test_sessions_check_epochs_and_limits(void **state)
+TEST(test_sessions_check_epochs_and_limits)
 {
-    (void)state;
     start("", 0);
     assert_int_equal(ack(a, 0, 0, "A"), KAFKA_ERR_INVALID_SHARE_SESSION_EPOCH);
     set_acks(a, 0, 0, "A");
@@ -333,9 +327,8 @@ static void test_sessions_check_epochs_and_limits(void **state)
     AWAIT(local_nodes_metric(cluster, a->node, "flotilla_share_sessions") == 0);
 }
 
-static void test_close_and_disconnect_return_records(void **state)
+TEST(test_close_and_disconnect_return_records)
 {
-    (void)state;
     start("", 4);
     fetch(a, 4);
     a->request.share_session_epoch = SHARE_EPOCH_CLOSE;
@@ -348,9 +341,8 @@ static void test_close_and_disconnect_return_records(void **state)
     assert_string_equal(fetch(b, 4), "[1-3#3]");
 }
 
-static void test_disconnect_during_a_fetch_returns_its_records_uncounted(void **state)
+TEST(test_disconnect_during_a_fetch_returns_its_records_uncounted)
 {
-    (void)state;
     start("", 2);
     a->request.min_bytes = 1 << 20;
     send_fetch(a, 4, LONG_WAIT_MS);
@@ -361,9 +353,8 @@ static void test_disconnect_during_a_fetch_returns_its_records_uncounted(void **
     assert_string_equal(fetch(b, 4), "[0-1#1]");
 }
 
-static void test_second_connection_ends_waiting_fetch(void **state)
+TEST(test_second_connection_ends_waiting_fetch)
 {
-    (void)state;
     start("", 1);
     fetch(a, 1);
     send_fetch(a, 1, LONG_WAIT_MS);
@@ -374,9 +365,8 @@ static void test_second_connection_ends_waiting_fetch(void **state)
     assert_string_equal(wait_fetch(a), "");
 }
 
-static void test_forgotten_partition_takes_only_acks(void **state)
+TEST(test_forgotten_partition_takes_only_acks)
 {
-    (void)state;
     start("", 4);
     fetch(a, 2);
     struct kafka_share_forgotten_topic forgotten = {.topic_id = topic_id};
@@ -388,9 +378,8 @@ static void test_forgotten_partition_takes_only_acks(void **state)
     assert_int_equal(visitor_describe(&admin, queue_id).consumers, 0);
 }
 
-static void test_lease_expires_unless_renewed(void **state)
+TEST(test_lease_expires_unless_renewed)
 {
-    (void)state;
     start("lease=1s", 2);
     fetch(a, 2);
     assert_int_equal(a->response.acquisition_lock_timeout_ms, 1000);
@@ -402,9 +391,8 @@ static void test_lease_expires_unless_renewed(void **state)
     assert_int_equal(ack(a, 0, 1, "A"), 0);
 }
 
-static void test_long_poll_respects_byte_limits(void **state)
+TEST(test_long_poll_respects_byte_limits)
 {
-    (void)state;
     start("", 0);
     publisher.padding = 1000;
     a->request.min_bytes = a->request.max_bytes = 2500;
@@ -420,10 +408,9 @@ static void test_long_poll_respects_byte_limits(void **state)
 }
 
 /* Each poll of a partition leases at least one record, but only one of them fits. */
-static void test_partitions_share_max_bytes_and_take_turns(void **state)
+TEST(test_partitions_share_max_bytes_and_take_turns)
 {
     char value[1000] = "";
-    (void)state;
     memset(value, 'x', sizeof value - 1);
     open_nodes(SEED, 1, NULL);
     declare(PARTITIONS_MAX, "");
@@ -437,9 +424,8 @@ static void test_partitions_share_max_bytes_and_take_turns(void **state)
     assert_int_equal(visitor_describe(&admin, queue_id).retried, 0);
 }
 
-static void test_priorities_arrive_in_offset_order(void **state)
+TEST(test_priorities_arrive_in_offset_order)
 {
-    (void)state;
     const struct record_header urgent = {HEADER_PRIORITY, strlen(HEADER_PRIORITY), (const unsigned char *)"1",
                                          1};
     start("priorities=2", 3);
@@ -450,9 +436,8 @@ static void test_priorities_arrive_in_offset_order(void **state)
     assert_string_equal(fetch(a, 2), "[0-0#1][3-3#1]");
 }
 
-static void test_partitions_share_max_records_and_take_turns(void **state)
+TEST(test_partitions_share_max_records_and_take_turns)
 {
-    (void)state;
     open_nodes(SEED, 1, NULL);
     declare(PARTITIONS_MAX, "");
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
@@ -470,9 +455,8 @@ static void set_quota(struct node_config *config)
     config->quota_fetch_bytes_per_s = 2500;
 }
 
-static void test_quota_limits_and_throttles_fetch(void **state)
+TEST(test_quota_limits_and_throttles_fetch)
 {
-    (void)state;
     open_nodes(SEED, 1, set_quota);
     declare(1, "");
     publisher.padding = 1000;
@@ -482,18 +466,16 @@ static void test_quota_limits_and_throttles_fetch(void **state)
     assert_true(a->response.throttle_time_ms > 0);
 }
 
-static void test_ack_without_quorum_is_not_confirmed(void **state)
+TEST(test_ack_without_quorum_is_not_confirmed)
 {
-    (void)state;
     start("", 1);
     fetch(a, 1);
     sim_host_isolate(cluster->hosts[a->node]);
     assert_int_equal(ack(a, 0, 0, "A"), KAFKA_ERR_REQUEST_TIMED_OUT);
 }
 
-static void test_former_leader_forwards_acks_and_returns_the_rest(void **state)
+TEST(test_former_leader_forwards_acks_and_returns_the_rest)
 {
-    (void)state;
     start("max-attempts=1", 4);
     fetch(a, 4);
     sim_host_isolate(cluster->hosts[a->node]);
@@ -509,9 +491,8 @@ static void test_former_leader_forwards_acks_and_returns_the_rest(void **state)
     assert_string_equal(fetch(b, 4), "[2-3#2]");
 }
 
-static void test_rights_on_group_and_topic_apply_until_revoked(void **state)
+TEST(test_rights_on_group_and_topic_apply_until_revoked)
 {
-    (void)state;
     const struct acl rules[] = {alice_may(ACL_READ, ACL_TOPIC, "t"), alice_may(ACL_READ, ACL_GROUP, "g")};
     access_node_open(&nodes, SEED, NULL);
     access_node_add_rules(&nodes, rules, 2);
@@ -629,9 +610,8 @@ static void run_history(uint64_t seed, enum sabotage sabotage)
         model_step(&random);
 }
 
-static void test_random_history_loses_and_repeats_nothing(void **state)
+TEST(test_random_history_loses_and_repeats_nothing)
 {
-    (void)state;
     run_history(unit_seed(), 0);
     for (int64_t offset = 0; offset < MODEL_RECORDS; offset++) {
         for (unsigned attempts = 0; !model.records[offset].may_be_accepted; attempts++) {
@@ -644,16 +624,14 @@ static void test_random_history_loses_and_repeats_nothing(void **state)
         fail_msg("%s", model.violation);
 }
 
-static void test_random_history_detects_confirmed_lost_lease(void **state)
+TEST(test_random_history_detects_confirmed_lost_lease)
 {
-    (void)state;
     run_history(SEED, SABOTAGE_LOST_LEASE_CONFIRMED);
     assert_non_null(model.violation);
 }
 
-static void test_last_attempt_is_alone_in_its_partition(void **state)
+TEST(test_last_attempt_is_alone_in_its_partition)
 {
-    (void)state;
     start("max-attempts=3 lease=10s", 2);
     assert_string_equal(fetch(a, 100), "[0-1#1]");
     run_ms(11000);
@@ -663,9 +641,8 @@ static void test_last_attempt_is_alone_in_its_partition(void **state)
     assert_string_equal(fetch(b, 100), "[1-1#3]");
 }
 
-static void test_deleted_queue_or_topic_fails_acks_and_fetches(void **state)
+TEST(test_deleted_queue_or_topic_fails_acks_and_fetches)
 {
-    (void)state;
     start("", 1);
     assert_string_equal(fetch(a, 1), "[0-0#1]");
     send_fetch(b, 1, LONG_WAIT_MS);
@@ -685,33 +662,4 @@ static void test_deleted_queue_or_topic_fails_acks_and_fetches(void **state)
         client_run(&nodes.admin, NULL, "deleteTopic", "{'topic': 't', 'discard_messages': true}"), 0);
     assert_string_equal(wait_fetch(a), "");
     assert_int_equal(a->result.error_code, KAFKA_ERR_UNKNOWN_TOPIC_ID);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_ack_types_settle_their_records, tear_down),
-        cmocka_unit_test_teardown(test_member_is_listed_with_its_records_and_can_be_closed, tear_down),
-        cmocka_unit_test_teardown(test_messages_sent_to_the_queue_arrive_in_the_first_partition, tear_down),
-        cmocka_unit_test_teardown(test_invalid_acks_change_nothing, tear_down),
-        cmocka_unit_test_teardown(test_sessions_check_epochs_and_limits, tear_down),
-        cmocka_unit_test_teardown(test_close_and_disconnect_return_records, tear_down),
-        cmocka_unit_test_teardown(test_disconnect_during_a_fetch_returns_its_records_uncounted, tear_down),
-        cmocka_unit_test_teardown(test_second_connection_ends_waiting_fetch, tear_down),
-        cmocka_unit_test_teardown(test_forgotten_partition_takes_only_acks, tear_down),
-        cmocka_unit_test_teardown(test_lease_expires_unless_renewed, tear_down),
-        cmocka_unit_test_teardown(test_long_poll_respects_byte_limits, tear_down),
-        cmocka_unit_test_teardown(test_partitions_share_max_bytes_and_take_turns, tear_down),
-        cmocka_unit_test_teardown(test_priorities_arrive_in_offset_order, tear_down),
-        cmocka_unit_test_teardown(test_partitions_share_max_records_and_take_turns, tear_down),
-        cmocka_unit_test_teardown(test_quota_limits_and_throttles_fetch, tear_down),
-        cmocka_unit_test_teardown(test_ack_without_quorum_is_not_confirmed, tear_down),
-        cmocka_unit_test_teardown(test_former_leader_forwards_acks_and_returns_the_rest, tear_down),
-        cmocka_unit_test_teardown(test_rights_on_group_and_topic_apply_until_revoked, tear_down),
-        cmocka_unit_test_teardown(test_random_history_loses_and_repeats_nothing, tear_down),
-        cmocka_unit_test_teardown(test_random_history_detects_confirmed_lost_lease, tear_down),
-        cmocka_unit_test_teardown(test_last_attempt_is_alone_in_its_partition, tear_down),
-        cmocka_unit_test_teardown(test_deleted_queue_or_topic_fails_acks_and_fetches, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

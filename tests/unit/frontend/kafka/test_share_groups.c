@@ -10,12 +10,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct kafka_node node;
 
@@ -30,22 +28,22 @@ static void wait_ms(uint64_t ms)
     sim_run_for(node.cluster.sim, ms * NS_PER_MS);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(&node.cluster, unit_seed(), 1, NULL);
     kafka_client_open(&node.client, node.cluster.env, node_kafka_port(node.cluster.nodes[0]));
     kafka_client_create_topic(&node.client, "t", 1, 1);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     kafka_client_close(&node.client);
     local_nodes_close(&node.cluster);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static const struct kafka_share_heartbeat_response *heartbeat(int member, int32_t epoch, const char *fields)
 {
@@ -119,9 +117,8 @@ static int16_t seek(int partition, int offset)
                     partition, offset);
 }
 
-static void test_assignment_follows_a_topic_that_appears_grows_and_is_deleted(void **state)
+TEST(test_assignment_follows_a_topic_that_appears_grows_and_is_deleted)
 {
-    (void)state;
     assert_int_equal(partitions_of(heartbeat(1, 0, "subscribed_topic_names=late")), 0);
     kafka_client_create_topic(&node.client, "late", 2, 1);
     assert_int_equal(partitions_of(heartbeat(1, 1, "")), 2);
@@ -135,11 +132,10 @@ static void test_assignment_follows_a_topic_that_appears_grows_and_is_deleted(vo
     assert_int_equal(partitions_of(heartbeat(1, 3, "")), 0);
 }
 
-static void test_large_topic_is_divided_and_each_partition_has_two_members(void **state)
+TEST(test_large_topic_is_divided_and_each_partition_has_two_members)
 {
     enum { PARTITIONS = 70, MEMBERS = 3 };
     int readers[PARTITIONS] = {0};
-    (void)state;
     kafka_client_create_topic(&node.client, "wide", PARTITIONS, 1);
     for (int m = 0; m < MEMBERS; m++)
         assert_int_equal(partitions_of(heartbeat(m, 0, "subscribed_topic_names=wide")),
@@ -153,9 +149,8 @@ static void test_large_topic_is_divided_and_each_partition_has_two_members(void 
         assert_true(readers[i] >= 2);
 }
 
-static void test_restart_keeps_group_and_settings_and_a_silent_member_expires(void **state)
+TEST(test_restart_keeps_group_and_settings_and_a_silent_member_expires)
 {
-    (void)state;
     assert_int_equal(configure("share.session.timeout.ms", "3000"), 0);
     assert_int_equal(partitions_of(heartbeat(1, 0, SUBSCRIBE)), 1);
     kafka_node_restart(&node);
@@ -173,11 +168,10 @@ static void test_restart_keeps_group_and_settings_and_a_silent_member_expires(vo
     assert_true(local_nodes_metric(&node.cluster, 0, "flotilla_share_group_timeouts_total") == 1);
 }
 
-static void test_group_id_has_one_type_until_the_group_is_deleted(void **state)
+TEST(test_group_id_has_one_type_until_the_group_is_deleted)
 {
     static const char commit[] =
         "group_id=g generation_id=-1 topics.name=t topics.partitions.committed_offset=7";
-    (void)state;
     assert_int_equal(partitions_of(heartbeat(1, 0, SUBSCRIBE)), 1);
     assert_int_equal(ERROR_OF(DELETE_GROUPS, "groups_names=g"), KAFKA_ERR_NON_EMPTY_GROUP);
     assert_int_equal(heartbeat(1, -1, "")->member_epoch, -1);
@@ -195,9 +189,8 @@ static void test_group_id_has_one_type_until_the_group_is_deleted(void **state)
     assert_int_equal(seek(0, 0), KAFKA_ERR_GROUP_ID_NOT_FOUND);
 }
 
-static void test_offsets_change_only_without_members_and_keep_the_queue(void **state)
+TEST(test_offsets_change_only_without_members_and_keep_the_queue)
 {
-    (void)state;
     kafka_node_produce(&node, "t", 10);
     assert_int_equal(partitions_of(heartbeat(1, 0, SUBSCRIBE)), 1);
     kafka_node_produce(&node, "t", 3);
@@ -218,9 +211,8 @@ static void test_offsets_change_only_without_members_and_keep_the_queue(void **s
     assert_position(2, 11);
 }
 
-static void test_settings_reach_new_and_existing_queues(void **state)
+TEST(test_settings_reach_new_and_existing_queues)
 {
-    (void)state;
     assert_int_equal(configure("share.auto.offset.reset", "by_duration:P1DT2H3M4.5S"), 0);
     assert_int_equal(configure("share.delivery.count.limit", "7"), 0);
     int64_t before_ms = env_wall_ms(local_nodes_env(&node.cluster, 0));
@@ -250,9 +242,8 @@ static void test_settings_reach_new_and_existing_queues(void **state)
         assert_int_equal(configure(invalid[i][0], invalid[i][1]), KAFKA_ERR_INVALID_CONFIG);
 }
 
-static void test_rejected_join_leaves_no_member(void **state)
+TEST(test_rejected_join_leaves_no_member)
 {
-    (void)state;
     /* The name is valid for a group, but too long for its queue. */
     assert_int_equal(ERROR_OF(SHARE_GROUP_HEARTBEAT, "group_id=%0254d member_id=1 " SUBSCRIBE, 0),
                      KAFKA_ERR_INVALID_REQUEST);
@@ -288,9 +279,8 @@ static void fill_member_table(void)
     async_complete(&req.base.async, ERR_GROUP_FULL);
 }
 
-static void test_full_member_table_rejects_only_growth(void **state)
+TEST(test_full_member_table_rejects_only_growth)
 {
-    (void)state;
     assert_int_equal(partitions_of(heartbeat(1, 0, SUBSCRIBE)), 1);
     assert_int_equal(partitions_of(heartbeat(2, 0, "subscribed_topic_names=late")), 0);
     kafka_client_create_topic(&node.client, "late", 1, 1);
@@ -305,33 +295,10 @@ static void test_full_member_table_rejects_only_growth(void **state)
 }
 
 /* librdkafka uses the interval as the next heartbeat's timeout. */
-static void test_missing_topic_does_not_shorten_the_interval_of_librdkafka(void **state)
+TEST(test_missing_topic_does_not_shorten_the_interval_of_librdkafka)
 {
-    (void)state;
     CALL(API_VERSIONS, "client_software_name=%s client_software_version=1", "apache-kafka-java");
     assert_int_equal(heartbeat(1, 0, "subscribed_topic_names=missing")->heartbeat_interval_ms, 500);
     CALL(API_VERSIONS, "client_software_name=%s client_software_version=1", "librdkafka");
     assert_int_equal(heartbeat(2, 0, "subscribed_topic_names=missing")->heartbeat_interval_ms, 5000);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_assignment_follows_a_topic_that_appears_grows_and_is_deleted,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_large_topic_is_divided_and_each_partition_has_two_members,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_restart_keeps_group_and_settings_and_a_silent_member_expires,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_group_id_has_one_type_until_the_group_is_deleted, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_offsets_change_only_without_members_and_keep_the_queue, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_settings_reach_new_and_existing_queues, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_rejected_join_leaves_no_member, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_full_member_table_rejects_only_growth, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_missing_topic_does_not_shorten_the_interval_of_librdkafka,
-                                        set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,10 +11,8 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     NODES = LOCAL_NODES_MAX,
@@ -309,25 +307,14 @@ static const char *run_history(uint64_t seed, enum sabotage sabotage)
     return h.violation;
 }
 
-static void test_random_history_keeps_members_and_assignments_current(void **state)
+TEST(test_random_history_keeps_members_and_assignments_current)
 {
-    (void)state;
     if (run_history(unit_seed(), 0) != NULL)
         fail_msg("%s", h.violation);
 }
 
-static void test_random_history_detects_members_of_an_earlier_term(void **state)
+TEST(test_random_history_detects_members_of_an_earlier_term)
 {
-    (void)state;
     for (uint64_t seed = 1; run_history(seed, SABOTAGE_STALE_MEMBERS_KEPT) == NULL; seed++)
         assert_true(seed < SABOTAGE_SEEDS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_history_keeps_members_and_assignments_current),
-        cmocka_unit_test(test_random_history_detects_members_of_an_earlier_term),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define BYTES(text)   ((struct kafka_bytes){(const unsigned char *)(text), sizeof(text) - 1})
 #define NO_USER_DATA  "\xff\xff\xff\xff"
@@ -66,6 +64,8 @@ static int tear_down(void **state)
     kafka_client_close(&client);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* ---- members ---- */
 
@@ -193,9 +193,8 @@ static void assert_expiry_keeps_x(bool keeps_y)
 
 /* ---- tests ---- */
 
-static void test_static_member_keeps_generation_when_it_restarts_with_same_topics(void **state)
+TEST(test_static_member_keeps_generation_when_it_restarts_with_same_topics)
 {
-    (void)state;
     /* The subscription has version 2, with user data, an owned partition and a generation. */
     struct joined first =
         start_consumer(BYTES("\0\2\0\0\0\2\0\1x\0\1y\0\0\0\1u\0\0\0\1\0\1x\0\0\0\1\0\0\0\0\0\0\0\5"));
@@ -205,9 +204,8 @@ static void test_static_member_keeps_generation_when_it_restarts_with_same_topic
     assert_int_equal(again.member_count, 1);
 }
 
-static void test_group_rebalances_when_static_member_changes_topics_or_assignor(void **state)
+TEST(test_group_rebalances_when_static_member_changes_topics_or_assignor)
 {
-    (void)state;
     int32_t generation = start_consumer(BYTES("\0\0\0\0\0\2\0\1x\0\1y" NO_USER_DATA)).generation;
     assert_int_equal(start_consumer(BYTES("\0\0\0\0\0\1\0\1y" NO_USER_DATA)).generation, ++generation);
     assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, ++generation);
@@ -217,9 +215,8 @@ static void test_group_rebalances_when_static_member_changes_topics_or_assignor(
 
 /* The rebalance revoked partition y/0 from the member, which crashed before it rejoined. Another rebalance is
  * needed to give y/0 a new owner. */
-static void test_group_rebalances_when_static_member_restarts_mid_cooperative_rebalance(void **state)
+TEST(test_group_rebalances_when_static_member_restarts_mid_cooperative_rebalance)
 {
-    (void)state;
     next_assignment = BYTES(X_ASSIGNED);
     struct joined first =
         start_consumer(BYTES("\0\1\0\0\0\2\0\1x\0\1y" NO_USER_DATA "\0\0\0\1\0\1y\0\0\0\1\0\0\0\0"));
@@ -227,12 +224,11 @@ static void test_group_rebalances_when_static_member_restarts_mid_cooperative_re
     assert_int_equal(again.generation, first.generation + 1);
 }
 
-static void test_group_rebalances_once_when_static_member_restarts_after_topic_grows(void **state)
+TEST(test_group_rebalances_once_when_static_member_restarts_after_topic_grows)
 {
     struct kafka_create_partitions_request_topic topic = kafka_create_partitions_request_topic_default;
     struct kafka_create_partitions_request request = kafka_create_partitions_request_default;
     struct kafka_create_partitions_response response;
-    (void)state;
     next_assignment = BYTES(X_ASSIGNED);
     int32_t generation = start_consumer(BYTES(ONLY_X)).generation;
     /* Topic y has no subscriber. */
@@ -251,39 +247,34 @@ static void test_group_rebalances_once_when_static_member_restarts_after_topic_g
     assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation + 1);
 }
 
-static void test_offset_delete_skips_topic_that_kafka_consumer_subscribes_to(void **state)
+TEST(test_offset_delete_skips_topic_that_kafka_consumer_subscribes_to)
 {
-    (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_delete_keeps_x(KAFKA_ERR_NONE);
 }
 
-static void test_offset_delete_skips_topic_that_native_member_subscribes_to(void **state)
+TEST(test_offset_delete_skips_topic_that_native_member_subscribes_to)
 {
-    (void)state;
     start_native_member(false);
     assert_delete_keeps_x(KAFKA_ERR_NONE);
 }
 
-static void test_offsets_are_kept_when_subscription_is_malformed(void **state)
+TEST(test_offsets_are_kept_when_subscription_is_malformed)
 {
-    (void)state;
     start_consumer(BYTES("\0\0\0\0\0\2\0\1x"));
     assert_delete_keeps_x(KAFKA_ERR_GROUP_SUBSCRIBED_TO_TOPIC);
     assert_expiry_keeps_x(true);
 }
 
-static void test_offsets_are_kept_when_protocol_type_is_not_consumer(void **state)
+TEST(test_offsets_are_kept_when_protocol_type_is_not_consumer)
 {
-    (void)state;
     start_member("connect", "sticky", BYTES(ONLY_X));
     assert_int_equal(delete_offsets().error_code, KAFKA_ERR_NON_EMPTY_GROUP);
     assert_expiry_keeps_x(true);
 }
 
-static void test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic(void **state)
+TEST(test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic)
 {
-    (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_expiry_keeps_x(false);
     /* The retention period restarts when the consumer leaves, although the offset is old. */
@@ -292,9 +283,8 @@ static void test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic(
     assert_true(has_offset("x"));
 }
 
-static void test_offsets_do_not_expire_while_native_pattern_matches_topic(void **state)
+TEST(test_offsets_do_not_expire_while_native_pattern_matches_topic)
 {
-    (void)state;
     start_native_member(true);
     assert_expiry_keeps_x(false);
 }
@@ -305,13 +295,12 @@ static void assert_bytes(struct kafka_bytes actual, struct kafka_bytes expected)
     assert_memory_equal(actual.data, expected.data, (size_t)expected.size);
 }
 
-static void test_native_group_is_shown_as_consumer_group_after_replacing_classic_group(void **state)
+TEST(test_native_group_is_shown_as_consumer_group_after_replacing_classic_group)
 {
     struct kafka_string name = kafka_string_of("g");
     struct kafka_describe_groups_request request = kafka_describe_groups_request_default;
     struct kafka_describe_groups_response described;
     struct kafka_list_groups_response listed;
-    (void)state;
     start_member("connect", "sticky", BYTES(ONLY_X));
     stop_consumer();
     start_native_member(false);
@@ -342,9 +331,8 @@ static void assert_native_list_has_one_group(bool classic)
     json_decref(list);
 }
 
-static void test_group_is_listed_once_when_both_protocols_have_used_its_name(void **state)
+TEST(test_group_is_listed_once_when_both_protocols_have_used_its_name)
 {
-    (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_native_list_has_one_group(true);
     stop_consumer();
@@ -352,36 +340,14 @@ static void test_group_is_listed_once_when_both_protocols_have_used_its_name(voi
     assert_native_list_has_one_group(false);
 }
 
-static void test_native_describe_group_shows_topics_of_kafka_consumer(void **state)
+TEST(test_native_describe_group_shows_topics_of_kafka_consumer)
 {
     json_t *group;
     const char *topics[2];
-    (void)state;
     start_consumer(BYTES("\0\0\0\0\0\3\0\1x\0\4gone\0\1y" NO_USER_DATA));
     assert_int_equal(client_run(&native, &group, "getGroup", "{'group': 'g'}"), 0);
     assert_int_equal(json_unpack(group, "{s[{s[ss!]}]}", "members", "topics", &topics[0], &topics[1]), 0);
     assert_string_equal(topics[0], "x");
     assert_string_equal(topics[1], "y");
     json_decref(group);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_static_member_keeps_generation_when_it_restarts_with_same_topics),
-        TEST(test_group_rebalances_when_static_member_changes_topics_or_assignor),
-        TEST(test_group_rebalances_when_static_member_restarts_mid_cooperative_rebalance),
-        TEST(test_group_rebalances_once_when_static_member_restarts_after_topic_grows),
-        TEST(test_offset_delete_skips_topic_that_kafka_consumer_subscribes_to),
-        TEST(test_offset_delete_skips_topic_that_native_member_subscribes_to),
-        TEST(test_offsets_are_kept_when_subscription_is_malformed),
-        TEST(test_offsets_are_kept_when_protocol_type_is_not_consumer),
-        TEST(test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic),
-        TEST(test_offsets_do_not_expire_while_native_pattern_matches_topic),
-        TEST(test_native_group_is_shown_as_consumer_group_after_replacing_classic_group),
-        TEST(test_group_is_listed_once_when_both_protocols_have_used_its_name),
-        TEST(test_native_describe_group_shows_topics_of_kafka_consumer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

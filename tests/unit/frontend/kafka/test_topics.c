@@ -1,10 +1,8 @@
 /* Tests the Kafka APIs that create, grow and delete topics. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TIMEOUT_MS = 10000 };
 
@@ -47,7 +45,9 @@ static int16_t delete_topic_v1(struct kafka_node *n, const char *name)
     return response.responses.items[0].error_code;
 }
 
-static void test_topics_are_created_and_deleted_with_old_and_new_versions(void **state)
+GROUP_FIXTURE(kafka_node_set_up, kafka_node_tear_down);
+
+TEST(test_topics_are_created_and_deleted_with_old_and_new_versions)
 {
     struct kafka_node *n = *state;
     struct kafka_create_topics_response_topic made = create_at(n, 2, "old", 3, false);
@@ -66,7 +66,7 @@ static void test_topics_are_created_and_deleted_with_old_and_new_versions(void *
     assert_int_equal(kafka_client_delete_topic(&n->client, "new"), KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-static void test_create_topics_with_validate_only_creates_nothing(void **state)
+TEST(test_create_topics_with_validate_only_creates_nothing)
 {
     struct kafka_node *n = *state;
     struct kafka_create_topics_response_topic validated = create_at(n, 7, "maybe", 4, true);
@@ -76,7 +76,7 @@ static void test_create_topics_with_validate_only_creates_nothing(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "maybe"), KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-static void test_create_topics_with_duplicate_name_is_rejected(void **state)
+TEST(test_create_topics_with_duplicate_name_is_rejected)
 {
     struct kafka_node *n = *state;
     struct kafka_create_topics_request_topic topics[3];
@@ -98,7 +98,7 @@ static void test_create_topics_with_duplicate_name_is_rejected(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "once"), 0);
 }
 
-static void test_delete_topics_by_id_succeeds(void **state)
+TEST(test_delete_topics_by_id_succeeds)
 {
     struct kafka_node *n = *state;
     struct kafka_delete_topics_request_topic topics[2] = {{kafka_string_null(), {{0}}},
@@ -133,7 +133,7 @@ static int16_t grow(struct kafka_node *n, int16_t version, const char *name, int
     return response.results.items[0].error_code;
 }
 
-static void test_create_partitions_only_increases_partition_count(void **state)
+TEST(test_create_partitions_only_increases_partition_count)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "growing", 2, 1);
@@ -147,7 +147,7 @@ static void test_create_partitions_only_increases_partition_count(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "growing"), 0);
 }
 
-static void test_create_topics_reports_existing_topic_before_invalid_parameters(void **state)
+TEST(test_create_topics_reports_existing_topic_before_invalid_parameters)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "orders", 1, 1);
@@ -156,7 +156,7 @@ static void test_create_topics_reports_existing_topic_before_invalid_parameters(
     assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
 }
 
-static void test_delete_topics_rejects_entry_with_both_name_and_id(void **state)
+TEST(test_delete_topics_rejects_entry_with_both_name_and_id)
 {
     struct kafka_node *n = *state;
     struct kafka_delete_topics_request_topic topic = {.name = kafka_string_of("orders"), .topic_id = {{1}}};
@@ -170,7 +170,7 @@ static void test_delete_topics_rejects_entry_with_both_name_and_id(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
 }
 
-static void test_metadata_auto_creates_missing_topic_late_in_long_list(void **state)
+TEST(test_metadata_auto_creates_missing_topic_late_in_long_list)
 {
     enum { COUNT = 200 };
     struct kafka_node *n = *state;
@@ -185,7 +185,7 @@ static void test_metadata_auto_creates_missing_topic_late_in_long_list(void **st
     assert_int_equal(kafka_client_delete_topic(&n->client, "late"), 0);
 }
 
-static void test_topic_name_with_zero_byte_is_invalid(void **state)
+TEST(test_topic_name_with_zero_byte_is_invalid)
 {
     struct kafka_node *n = *state;
     struct kafka_metadata_request_topic topic = {{{0}}, {"orders\0x", 8}};
@@ -197,20 +197,4 @@ static void test_topic_name_with_zero_byte_is_invalid(void **state)
     kafka_client_call(&n->client, KAFKA_API_METADATA, 12, &request, &response);
     assert_int_equal(response.topics.items[0].error_code, KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
     assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_topics_are_created_and_deleted_with_old_and_new_versions),
-        cmocka_unit_test(test_create_topics_with_validate_only_creates_nothing),
-        cmocka_unit_test(test_create_topics_with_duplicate_name_is_rejected),
-        cmocka_unit_test(test_delete_topics_by_id_succeeds),
-        cmocka_unit_test(test_create_partitions_only_increases_partition_count),
-        cmocka_unit_test(test_create_topics_reports_existing_topic_before_invalid_parameters),
-        cmocka_unit_test(test_delete_topics_rejects_entry_with_both_name_and_id),
-        cmocka_unit_test(test_metadata_auto_creates_missing_topic_late_in_long_list),
-        cmocka_unit_test(test_topic_name_with_zero_byte_is_invalid),
-    };
-    return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -8,11 +8,10 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/kafka_client.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { TIMEOUT_MS = 10000, PRODUCE_V1 = 10, PRODUCE_V2 = 12, END_V1 = 4, END_V2 = 5 };
 
@@ -54,9 +53,8 @@ static void adjust(struct node_config *config)
     config->group_initial_delay_ms = 0;
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     arena_init(&arena, 1 << 20);
     bytes_init(&batch);
     local_nodes_open_simulated(&cluster, 1, 1, adjust);
@@ -67,15 +65,16 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int stop(void **)
 {
-    (void)state;
     kafka_client_close(&client);
     local_nodes_close(&cluster);
     bytes_close(&batch);
     arena_close(&arena);
     return 0;
 }
+
+TEST_FIXTURE(start, stop);
 
 /* ---- the requests of the producer "pay" ---- */
 
@@ -152,9 +151,8 @@ static const struct kafka_offset_fetch_response_partition *fetch_offset(bool req
 
 /* ---- tests ---- */
 
-static void test_new_id_at_the_limit_gets_a_permanent_error(void **state)
+TEST(test_new_id_at_the_limit_gets_a_permanent_error)
 {
-    (void)state;
     limit_override(local_nodes_env(&cluster, 0), LIMIT_TRANSACTIONAL_IDS, 1);
     int16_t error = 0;
     for (int i = 0; i < 100 && error == 0; i++)
@@ -162,9 +160,8 @@ static void test_new_id_at_the_limit_gets_a_permanent_error(void **state)
     assert_int_equal(error, KAFKA_ERR_POLICY_VIOLATION);
 }
 
-static void test_version_1_transaction_is_invisible_until_it_ends(void **state)
+TEST(test_version_1_transaction_is_invisible_until_it_ends)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(send_record(&p, PRODUCE_V1), KAFKA_ERR_INVALID_TXN_STATE);
     assert_int_equal(end(&p, END_V1, true), KAFKA_ERR_INVALID_TXN_STATE);
@@ -179,9 +176,8 @@ static void test_version_1_transaction_is_invisible_until_it_ends(void **state)
     assert_int_equal(read_committed()->aborted_transactions.count, 0);
 }
 
-static void test_version_2_end_starts_new_epoch(void **state)
+TEST(test_version_2_end_starts_new_epoch)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(send_record(&p, PRODUCE_V2), 0);
     struct producer late = p;
@@ -197,9 +193,8 @@ static void test_version_2_end_starts_new_epoch(void **state)
     assert_int_equal(read->aborted_transactions.items[0].first_offset, 0);
 }
 
-static void test_fenced_producer_gets_the_error_of_its_version(void **state)
+TEST(test_fenced_producer_gets_the_error_of_its_version)
 {
-    (void)state;
     struct producer old = init(), current = init(), stranger = {.id = current.id + 1};
     assert_int_equal(add_partition(&old, 1, "t"), KAFKA_ERR_INVALID_PRODUCER_EPOCH);
     assert_int_equal(add_partition(&old, 2, "t"), KAFKA_ERR_PRODUCER_FENCED);
@@ -212,9 +207,8 @@ static void test_fenced_producer_gets_the_error_of_its_version(void **state)
                      KAFKA_ERR_INVALID_TRANSACTION_TIMEOUT);
 }
 
-static void test_offsets_take_effect_with_the_commit(void **state)
+TEST(test_offsets_take_effect_with_the_commit)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(commit_offset(&p, 3, 5, ""), KAFKA_ERR_INVALID_TXN_STATE);
     assert_int_equal(commit_offset(&p, 4, 5, ""), KAFKA_ERR_TRANSACTION_ABORTABLE);
@@ -247,9 +241,8 @@ static int32_t poll_group(int32_t epoch, const char *topic)
     return response.member_epoch;
 }
 
-static void test_offsets_of_polling_member_with_earlier_epoch_need_ownership(void **state)
+TEST(test_offsets_of_polling_member_with_earlier_epoch_need_ownership)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(poll_group(0, "t"), 1);
     assert_int_equal(commit_offset(&p, 5, 1, "generation_id=1 member_id=m"), 0);
@@ -264,9 +257,8 @@ static void test_offsets_of_polling_member_with_earlier_epoch_need_ownership(voi
     assert_int_equal(fetch_offset(true)->committed_offset, 5);
 }
 
-static void test_deleted_offset_stays_deleted_after_commit(void **state)
+TEST(test_deleted_offset_stays_deleted_after_commit)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(
         ERROR_OF(OFFSET_COMMIT, 8, "group_id=g topics.name=t topics.partitions.partition_index=1"), 0);
@@ -283,9 +275,8 @@ static int32_t count_listed(const char *filter)
     return r->transaction_states.count;
 }
 
-static void test_costly_pattern_is_matched_in_turns(void **state)
+TEST(test_costly_pattern_is_matched_in_turns)
 {
-    (void)state;
     for (int i = 0; i < 30; i++)
         assert_int_equal(
             ERROR_OF(INIT_PRODUCER_ID, 5, "transactional_id=pay-%d transaction_timeout_ms=%d", i, TIMEOUT_MS),
@@ -295,9 +286,8 @@ static void test_costly_pattern_is_matched_in_turns(void **state)
                     3 * PACE_ITERATION_COST);
 }
 
-static void test_pattern_that_cannot_decide_an_id_fails_the_list(void **state)
+TEST(test_pattern_that_cannot_decide_an_id_fails_the_list)
 {
-    (void)state;
     assert_int_equal(
         ERROR_OF(INIT_PRODUCER_ID, 5, "transactional_id=s%0248d transaction_timeout_ms=%d", 0, TIMEOUT_MS),
         0);
@@ -305,9 +295,8 @@ static void test_pattern_that_cannot_decide_an_id_fails_the_list(void **state)
                      KAFKA_ERR_INVALID_REGULAR_EXPRESSION);
 }
 
-static void test_tools_show_open_transaction(void **state)
+TEST(test_tools_show_open_transaction)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(send_record(&p, PRODUCE_V2), 0);
     wait_ms(1000);
@@ -347,9 +336,8 @@ static int16_t write_marker(const struct producer *p, bool commits)
                     p->id, p->epoch, commits);
 }
 
-static void test_operator_can_force_only_an_abort(void **state)
+TEST(test_operator_can_force_only_an_abort)
 {
-    (void)state;
     struct producer p = init();
     assert_int_equal(send_record(&p, PRODUCE_V2), 0);
     assert_int_equal(write_marker(&p, true), KAFKA_ERR_CLUSTER_AUTHORIZATION_FAILED);
@@ -357,24 +345,4 @@ static void test_operator_can_force_only_an_abort(void **state)
     assert_int_equal(write_marker(&p, false), 0);
     assert_int_equal(read_committed()->aborted_transactions.count, 1);
     assert_int_equal(write_marker(&p, false), KAFKA_ERR_INVALID_TXN_STATE);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, start, stop)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_new_id_at_the_limit_gets_a_permanent_error),
-        TEST(test_version_1_transaction_is_invisible_until_it_ends),
-        TEST(test_version_2_end_starts_new_epoch),
-        TEST(test_fenced_producer_gets_the_error_of_its_version),
-        TEST(test_offsets_take_effect_with_the_commit),
-        TEST(test_offsets_of_polling_member_with_earlier_epoch_need_ownership),
-        TEST(test_deleted_offset_stays_deleted_after_commit),
-        TEST(test_costly_pattern_is_matched_in_turns),
-        TEST(test_pattern_that_cannot_decide_an_id_fails_the_list),
-        TEST(test_tools_show_open_transaction),
-        TEST(test_operator_can_force_only_an_abort),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

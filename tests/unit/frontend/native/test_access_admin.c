@@ -5,13 +5,11 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define ALICE_READS                                                                                          \
     "'principal': 'User:alice', 'permission': 'allow', 'operation': 'read', 'resource': 'topic', "           \
@@ -49,6 +47,8 @@ static int tear_down(void **state)
     free(f);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static struct client *client_of(void **state)
 {
@@ -90,7 +90,7 @@ static int create_numbered_rules(struct client *c, size_t first, size_t count)
     return error;
 }
 
-static void test_acl_operations_change_nothing_with_invalid_enum(void **state)
+TEST(test_acl_operations_change_nothing_with_invalid_enum)
 {
     struct client *c = client_of(state);
     assert_int_equal(create_numbered_rules(c, 0, 1), 0);
@@ -111,7 +111,7 @@ static void test_acl_operations_change_nothing_with_invalid_enum(void **state)
     assert_list(c, "listAcls", "total", "1");
 }
 
-static void test_delete_acls_deletes_nothing_with_missing_or_blank_filter(void **state)
+TEST(test_delete_acls_deletes_nothing_with_missing_or_blank_filter)
 {
     struct client *c = client_of(state);
     assert_int_equal(create_numbered_rules(c, 0, 1), 0);
@@ -122,14 +122,14 @@ static void test_delete_acls_deletes_nothing_with_missing_or_blank_filter(void *
     assert_list(c, "listAcls", "total", "1");
 }
 
-static void test_create_acls_is_rejected_with_too_many_rules(void **state)
+TEST(test_create_acls_is_rejected_with_too_many_rules)
 {
     struct client *c = client_of(state);
     assert_int_equal(create_numbered_rules(c, 0, SCHEMA_ITEMS_MAX + 1), ERR_INVALID_ARGUMENT);
     assert_list(c, "listAcls", "total", "0");
 }
 
-static void test_long_list_of_acls_is_split_into_pages(void **state)
+TEST(test_long_list_of_acls_is_split_into_pages)
 {
     enum { RULES = API_PAGE_MAX + 7 };
     struct client *c = client_of(state);
@@ -159,7 +159,7 @@ static bool has_no_requests(void *data)
     return server->live_requests == 0;
 }
 
-static void test_delete_acls_completes_after_client_disconnects(void **state)
+TEST(test_delete_acls_completes_after_client_disconnects)
 {
     struct fixture *f = *state;
     struct client leaving;
@@ -172,7 +172,7 @@ static void test_delete_acls_completes_after_client_disconnects(void **state)
     assert_list(&f->client, "listAcls", "total", "0");
 }
 
-static void test_explain_access_is_rejected_with_invalid_enum_or_host(void **state)
+TEST(test_explain_access_is_rejected_with_invalid_enum_or_host)
 {
 #define QUESTION "{'user': 'alice', 'name': 'orders', 'operation': '%s', 'resource': '%s', 'host': '%s'}"
     struct client *c = client_of(state);
@@ -195,7 +195,7 @@ static int create_alice(struct client *c, const char *credentials)
     return client_run(c, NULL, "createUser", "{'name': 'alice', 'credentials': [%s]}", credentials);
 }
 
-static void test_user_is_rejected_with_malformed_credentials(void **state)
+TEST(test_user_is_rejected_with_malformed_credentials)
 {
     struct client *c = client_of(state);
     assert_int_equal(create_alice(c, CREDENTIAL("PLAIN", BYTES_32)), ERR_UNSUPPORTED_MECHANISM);
@@ -213,7 +213,7 @@ static void test_user_is_rejected_with_malformed_credentials(void **state)
     assert_list(c, "listUsers", "total", "0");
 }
 
-static void test_user_is_created_once_and_loses_the_mechanism_without_new_password(void **state)
+TEST(test_user_is_created_once_and_loses_the_mechanism_without_new_password)
 {
     struct client *c = client_of(state);
     assert_int_equal(client_run(c, NULL, "createUser", "{'name': 'alice', 'password': 'old horse'}"), 0);
@@ -226,7 +226,7 @@ static void test_user_is_created_once_and_loses_the_mechanism_without_new_passwo
                 "'roles': []}]");
 }
 
-static void test_repeated_creation_of_access_key_adds_one_key(void **state)
+TEST(test_repeated_creation_of_access_key_adds_one_key)
 {
     struct client *c = client_of(state);
     assert_int_equal(create_alice(c, SHA_256), 0);
@@ -242,7 +242,7 @@ static void test_repeated_creation_of_access_key_adds_one_key(void **state)
 
 /* ---- quotas ---- */
 
-static void test_alter_quota_changes_only_valid_limits_that_it_names(void **state)
+TEST(test_alter_quota_changes_only_valid_limits_that_it_names)
 {
 #define STORED "{'user': 'alice', 'produce_bytes_per_s': 1000, 'fetch_bytes_per_s': 3000}"
     struct client *c = client_of(state);
@@ -257,22 +257,4 @@ static void test_alter_quota_changes_only_valid_limits_that_it_names(void **stat
                      ERR_INVALID_ARGUMENT);
     assert_int_equal(client_run(c, NULL, "alterQuota", "{}"), ERR_INVALID_ARGUMENT);
     assert_list(c, "listQuotas", "items", "[" STORED "]");
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_acl_operations_change_nothing_with_invalid_enum),
-        TEST(test_delete_acls_deletes_nothing_with_missing_or_blank_filter),
-        TEST(test_create_acls_is_rejected_with_too_many_rules),
-        TEST(test_long_list_of_acls_is_split_into_pages),
-        TEST(test_delete_acls_completes_after_client_disconnects),
-        TEST(test_explain_access_is_rejected_with_invalid_enum_or_host),
-        TEST(test_user_is_rejected_with_malformed_credentials),
-        TEST(test_user_is_created_once_and_loses_the_mechanism_without_new_password),
-        TEST(test_repeated_creation_of_access_key_adds_one_key),
-        TEST(test_alter_quota_changes_only_valid_limits_that_it_names),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,13 @@
  * throttle. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_topic_is_created_altered_described_and_deleted(void **state)
+GROUP_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_topic_is_created_altered_described_and_deleted)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -45,7 +45,7 @@ static void test_topic_is_created_altered_described_and_deleted(void **state)
     client_close(&c);
 }
 
-static void test_fetch_offsets_returns_committed_offsets(void **state)
+TEST(test_fetch_offsets_returns_committed_offsets)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -76,7 +76,7 @@ static void test_fetch_offsets_returns_committed_offsets(void **state)
     client_close(&c);
 }
 
-static void test_node_reports_status_and_changes_log_level(void **state)
+TEST(test_node_reports_status_and_changes_log_level)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -102,7 +102,7 @@ static void test_node_reports_status_and_changes_log_level(void **state)
     client_close(&c);
 }
 
-static void test_blocking_peers_is_rejected_by_default(void **state)
+TEST(test_blocking_peers_is_rejected_by_default)
 {
     struct client c;
     Flotilla__NodeControlRequest control = FLOTILLA__NODE_CONTROL_REQUEST__INIT;
@@ -125,7 +125,7 @@ static int set_throttle(struct client *c, const char *limits, json_int_t expecte
     return error;
 }
 
-static void test_throttle_request_applies_limits_only_if_they_are_valid(void **state)
+TEST(test_throttle_request_applies_limits_only_if_they_are_valid)
 {
     enum { MIB = 1 << 20 };
     struct client c;
@@ -138,16 +138,4 @@ static void test_throttle_request_applies_limits_only_if_they_are_valid(void **s
     assert_int_equal(set_throttle(&c, "'max_bytes_per_s': 9223372036854775807", 0, 0), ERR_INVALID_ARGUMENT);
     assert_int_equal(set_throttle(&c, "", 2 * MIB, 8 * MIB), 0);
     client_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_topic_is_created_altered_described_and_deleted),
-        cmocka_unit_test(test_fetch_offsets_returns_committed_offsets),
-        cmocka_unit_test(test_node_reports_status_and_changes_log_level),
-        cmocka_unit_test(test_blocking_peers_is_rejected_by_default),
-        cmocka_unit_test(test_throttle_request_applies_limits_only_if_they_are_valid),
-    };
-    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

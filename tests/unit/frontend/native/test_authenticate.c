@@ -2,10 +2,8 @@
 #include "node/frontend/native/dispatch.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LIFETIME_MS = 60000 };
 
@@ -23,6 +21,8 @@ static int set_up(void **state)
     run_loop_for(cluster.env, 100); /* Lets the node close the fixture's own connection. */
     return 0;
 }
+
+TEST_FIXTURE(set_up, local_nodes_tear_down);
 
 static void start(struct local_nodes *cluster, struct client *c)
 {
@@ -46,7 +46,7 @@ static Flotilla__HelloResponse *open_and_greet(struct local_nodes *cluster, stru
     return client_call(c, FRAME_HELLO, &hello.base, NULL, 0, &flotilla__hello_response__descriptor);
 }
 
-static void test_hello_lists_mechanisms_and_hides_version(void **state)
+TEST(test_hello_lists_mechanisms_and_hides_version)
 {
     struct client c;
     Flotilla__HelloResponse *m = open_and_greet(*state, &c, "");
@@ -60,7 +60,7 @@ static void test_hello_lists_mechanisms_and_hides_version(void **state)
 }
 
 /* Lesson: a client that skipped the login step was served as an anonymous user. */
-static void test_every_other_frame_type_requires_login(void **state)
+TEST(test_every_other_frame_type_requires_login)
 {
     const Flotilla__PingRequest empty = FLOTILLA__PING_REQUEST__INIT;
     for (uint16_t type = FRAME_HELLO + 1; type <= NATIVE_REQUEST_TYPES; type++) {
@@ -74,7 +74,7 @@ static void test_every_other_frame_type_requires_login(void **state)
     }
 }
 
-static void test_failure_has_one_text_and_closes(void **state)
+TEST(test_failure_has_one_text_and_closes)
 {
     static const char *const names[] = {"alice", "nobody", "bad=escape"};
     for (unsigned i = 0; i < 3; i++) {
@@ -86,7 +86,7 @@ static void test_failure_has_one_text_and_closes(void **state)
     }
 }
 
-static void test_exchange_fails_without_usable_mechanism(void **state)
+TEST(test_exchange_fails_without_usable_mechanism)
 {
     for (int has_name = 0; has_name <= 1; has_name++) {
         struct client c;
@@ -98,7 +98,7 @@ static void test_exchange_fails_without_usable_mechanism(void **state)
     }
 }
 
-static void test_session_is_renewed_and_then_expires_with_retriable_error(void **state)
+TEST(test_session_is_renewed_and_then_expires_with_retriable_error)
 {
     struct client c;
     local_nodes_connect_as(*state, 0, &c, "alice");
@@ -112,7 +112,7 @@ static void test_session_is_renewed_and_then_expires_with_retriable_error(void *
     wait_end_and_close(&c);
 }
 
-static void test_idle_connection_closes_when_user_is_deleted(void **state)
+TEST(test_idle_connection_closes_when_user_is_deleted)
 {
     struct client alice, admin;
     local_nodes_connect_as(*state, 0, &alice, "alice");
@@ -124,7 +124,7 @@ static void test_idle_connection_closes_when_user_is_deleted(void **state)
     client_close(&admin);
 }
 
-static void test_reserved_connections_are_not_taken_without_login(void **state)
+TEST(test_reserved_connections_are_not_taken_without_login)
 {
     enum { CLIENTS = 3, IMPOSTORS = 20 };
     struct client clients[CLIENTS], impostors[IMPOSTORS + 1];
@@ -145,20 +145,4 @@ static void test_reserved_connections_are_not_taken_without_login(void **state)
     }
     for (unsigned i = 0; i < CLIENTS; i++)
         client_close(&clients[i]);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_hello_lists_mechanisms_and_hides_version),
-        TEST(test_every_other_frame_type_requires_login),
-        TEST(test_failure_has_one_text_and_closes),
-        TEST(test_exchange_fails_without_usable_mechanism),
-        TEST(test_session_is_renewed_and_then_expires_with_retriable_error),
-        TEST(test_idle_connection_closes_when_user_is_deleted),
-        TEST(test_reserved_connections_are_not_taken_without_login),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,32 +8,30 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct local_nodes cluster;
 static struct client c;
 static bool is_congested;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, unit_seed(), 1, NULL);
     local_nodes_connect(&cluster, 0, &c);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&c);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static int retry(const char *operation, const char *arguments)
 {
@@ -53,9 +51,8 @@ static json_int_t ready_messages(void)
     return ready;
 }
 
-static void test_invalid_call_is_rejected_with_the_reason(void **state)
+TEST(test_invalid_call_is_rejected_with_the_reason)
 {
-    (void)state;
     assert_int_equal(client_run(&c, NULL, "listTopic", "{}"), ERR_UNSUPPORTED);
     assert_non_null(strstr(c.message, "did you mean listTopics?"));
     assert_int_equal(client_run(&c, NULL, "measureGroup", "{'group': 'g'}"), ERR_UNSUPPORTED);
@@ -71,9 +68,8 @@ static void test_invalid_call_is_rejected_with_the_reason(void **state)
     free(values);
 }
 
-static void test_retry_that_finds_its_change_done_succeeds(void **state)
+TEST(test_retry_that_finds_its_change_done_succeeds)
 {
-    (void)state;
     assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 't'}"), 0);
     assert_int_equal(client_run(&c, NULL, "createTopic", "{'name': 't'}"), ERR_TOPIC_EXISTS);
     assert_int_equal(retry("createTopic", "{\"name\": \"t\"}"), 0);
@@ -83,19 +79,17 @@ static void test_retry_that_finds_its_change_done_succeeds(void **state)
     assert_int_equal(retry("getTopic", "{\"topic\": \"t\"}"), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_retry_of_a_publish_stores_nothing(void **state)
+TEST(test_retry_of_a_publish_stores_nothing)
 {
-    (void)state;
     assert_int_equal(client_run(&c, NULL, "putQueue", "{'queue': 'q'}"), 0);
     assert_int_equal(client_run(&c, NULL, "publishToQueue", "{'queue': 'q', 'value': 'a'}"), 0);
     assert_int_equal(retry("publishToQueue", "{\"queue\": \"q\", \"value\": \"a\"}"), ERR_OUTCOME_UNKNOWN);
     assert_int_equal(ready_messages(), 1);
 }
 
-static void test_waiting_call_ends_with_its_connection(void **state)
+TEST(test_waiting_call_ends_with_its_connection)
 {
     struct client other;
-    (void)state;
     assert_int_equal(client_run(&c, NULL, "putQueue", "{'queue': 'q'}"), 0);
     local_nodes_connect(&cluster, 0, &other);
     client_send_operation(&other, "receiveMessages", "{'queue': 'q', 'wait_ms': 10000}");
@@ -107,10 +101,9 @@ static void test_waiting_call_ends_with_its_connection(void **state)
     assert_int_equal(ready_messages(), 1);
 }
 
-static void test_node_stops_during_calls_whose_client_has_gone(void **state)
+TEST(test_node_stops_during_calls_whose_client_has_gone)
 {
     uint8_t id[16];
-    (void)state;
     tear_down(NULL);
     local_nodes_open_simulated(&cluster, unit_seed(), 3, NULL);
     local_nodes_connect(&cluster, 0, &c);
@@ -130,10 +123,9 @@ static void test_node_stops_during_calls_whose_client_has_gone(void **state)
     local_nodes_connect(&cluster, 0, &c);
 }
 
-static void test_large_result_is_written_by_a_worker(void **state)
+TEST(test_large_result_is_written_by_a_worker)
 {
     enum { VALUE_BYTES = 500 * 1000 };
-    (void)state;
     json_t *result;
     char *arguments = calloc(VALUE_BYTES + 100, 1);
     char *value = stpcpy(arguments, "{\"topic\": \"t\", \"partition\": 0, \"value\": \"");
@@ -184,11 +176,10 @@ static void produce_large_record(const uint8_t id[16])
     bytes_close(&batch);
 }
 
-static void test_large_read_is_rejected_while_workers_have_a_backlog(void **state)
+TEST(test_large_read_is_rejected_while_workers_have_a_backlog)
 {
     static struct costly_job jobs[3];
     uint8_t id[16];
-    (void)state;
     create_configured_topic(&c, "t", 1, 1, "'max.message.bytes': '8000000'", id);
     produce_large_record(id);
     assert_int_equal(produce(&c, id, 0, "small", 1, -1, NULL), 0);
@@ -204,10 +195,9 @@ static void test_large_read_is_rejected_while_workers_have_a_backlog(void **stat
     assert_int_equal(client_run(&c, NULL, "readRecords", "{'topic': 't', 'partition': 0, 'offset': 0}"), 0);
 }
 
-static void test_node_that_is_behind_finds_a_new_topic(void **state)
+TEST_WITH(test_node_that_is_behind_finds_a_new_topic, NULL, tear_down)
 {
     struct client late;
-    (void)state;
     local_nodes_open_simulated(&cluster, unit_seed(), 3, NULL);
     sim_run_for(cluster.sim, NS_PER_S);
     uint32_t controller = cluster_controller(cluster.nodes[0]->service.cluster);
@@ -225,9 +215,8 @@ static void test_node_that_is_behind_finds_a_new_topic(void **state)
     client_close(&late);
 }
 
-static void test_result_with_an_undeclared_member_disagrees_with_every_operation(void **state)
+TEST(test_result_with_an_undeclared_member_disagrees_with_every_operation)
 {
-    (void)state;
     struct error reason;
     json_t *result = json_pack("{si}", "undeclared", 1),
            *stream = json_pack("{s[{sO}]}", "events", "data", result);
@@ -239,23 +228,4 @@ static void test_result_with_an_undeclared_member_disagrees_with_every_operation
     json_decref(stream);
     json_decref(result);
     assert_true(env_is_simulated(cluster.nodes[0]->service.env));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_result_with_an_undeclared_member_disagrees_with_every_operation,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_invalid_call_is_rejected_with_the_reason, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_retry_that_finds_its_change_done_succeeds, set_up, tear_down),
-        cmocka_unit_test_teardown(test_node_that_is_behind_finds_a_new_topic, tear_down),
-        cmocka_unit_test_setup_teardown(test_retry_of_a_publish_stores_nothing, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_waiting_call_ends_with_its_connection, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_node_stops_during_calls_whose_client_has_gone, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_large_result_is_written_by_a_worker, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_large_read_is_rejected_while_workers_have_a_backlog, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,13 +5,11 @@
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PARTITIONS = 6, WAIT_MS = 15000 };
 
@@ -67,6 +65,8 @@ static int tear_down(void **state)
     bytes_close(&early_metadata);
     return local_nodes_tear_down(state);
 }
+
+GROUP_FIXTURE(setup, tear_down);
 
 /* ---- members ---- */
 
@@ -306,9 +306,8 @@ static int delete_group(struct client *c, const char *group)
 
 /* ---- tests ---- */
 
-static void test_two_members_share_partitions_and_commit_only_their_own(void **state)
+TEST(test_two_members_share_partitions_and_commit_only_their_own)
 {
-    (void)state;
     struct member members[2] = {0};
     start(&members[0], "share", "first", 0);
     settle(members, 1);
@@ -328,9 +327,8 @@ static void test_two_members_share_partitions_and_commit_only_their_own(void **s
     stop(&members[1]);
 }
 
-static void test_disconnected_member_keeps_partitions_only_during_grace_period(void **state)
+TEST(test_disconnected_member_keeps_partitions_only_during_grace_period)
 {
-    (void)state;
     struct member members[2] = {0};
     start(&members[0], "return", "first", 0);
     start(&members[1], "return", "second", 0);
@@ -349,9 +347,8 @@ static void test_disconnected_member_keeps_partitions_only_during_grace_period(v
     stop(&members[0]);
 }
 
-static void test_group_is_described_listed_and_deleted_once_empty(void **state)
+TEST(test_group_is_described_listed_and_deleted_once_empty)
 {
-    (void)state;
     struct member m = {.instance_id = "worker-1"};
     start(&m, "admin", "first", 0);
     settle(&m, 1);
@@ -432,9 +429,8 @@ static void assert_one_offset_outlasts_retention(struct member *m)
 
 /* A group with a member keeps its offsets regardless of age, except those of deleted topics. Once the group
  * is empty, its offsets expire and then the group is deleted. */
-static void test_offsets_expire_after_last_member_leaves(void **state)
+TEST(test_offsets_expire_after_last_member_leaves)
 {
-    (void)state;
     struct member m = {0};
     commit_for_unknown_topic("expire");
     start(&m, "expire", "first", 0);
@@ -450,9 +446,8 @@ static void test_offsets_expire_after_last_member_leaves(void **state)
 
 /* The cluster metadata can revert to an older version, for example after corruption of its only replica. The
  * coordinator must not treat the missing topics as deleted. */
-static void test_offsets_survive_reload_of_older_metadata(void **state)
+TEST(test_offsets_survive_reload_of_older_metadata)
 {
-    (void)state;
     struct member members[2] = {0};
     struct bytes current;
     start(&members[0], "reload", "first", 0);
@@ -472,9 +467,8 @@ static void test_offsets_survive_reload_of_older_metadata(void **state)
 }
 
 /* A node whose metadata replica has failed learns of no new topics, but it remains a coordinator. */
-static void test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_failed(void **state)
+TEST(test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_failed)
 {
-    (void)state;
     struct member m = {0};
     uint32_t node = coordinator_of_group("blind", 0);
     commit_for_unknown_topic("blind");
@@ -488,9 +482,8 @@ static void test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_fai
     run_until(cluster.env, coordinators_are_preferred, NULL, WAIT_MS);
 }
 
-static void test_invalid_group_requests_are_rejected(void **state)
+TEST(test_invalid_group_requests_are_rejected)
 {
-    (void)state;
     struct member m = {0};
     start(&m, "invalid", "first", 0);
     settle(&m, 1);
@@ -516,9 +509,8 @@ static void test_invalid_group_requests_are_rejected(void **state)
 
 /* On a planned shutdown the coordinator notifies its members. They rejoin at the new coordinator and keep
  * their partitions. */
-static void test_members_are_notified_of_coordinator_transfer(void **state)
+TEST(test_members_are_notified_of_coordinator_transfer)
 {
-    (void)state;
     struct member m = {0};
     start(&m, "transfer", "first", 0);
     settle(&m, 1);
@@ -543,9 +535,8 @@ static void test_members_are_notified_of_coordinator_transfer(void **state)
 
 /* The new coordinator has the same epochs and assignments. This test must run last, because it leaves a node
  * stopped. */
-static void test_coordinator_failover_keeps_epochs_and_assignments(void **state)
+TEST(test_coordinator_failover_keeps_epochs_and_assignments)
 {
-    (void)state;
     struct member members[3] = {0};
     const char *const ids[] = {"first", "second", "third"};
     for (unsigned i = 0; i < 3; i++)
@@ -572,20 +563,4 @@ static void test_coordinator_failover_keeps_epochs_and_assignments(void **state)
                 assert_int_equal(commit(&members[i], p, 100), 0);
         stop(&members[i]);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_two_members_share_partitions_and_commit_only_their_own),
-        cmocka_unit_test(test_disconnected_member_keeps_partitions_only_during_grace_period),
-        cmocka_unit_test(test_group_is_described_listed_and_deleted_once_empty),
-        cmocka_unit_test(test_offsets_expire_after_last_member_leaves),
-        cmocka_unit_test(test_offsets_survive_reload_of_older_metadata),
-        cmocka_unit_test(test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_failed),
-        cmocka_unit_test(test_invalid_group_requests_are_rejected),
-        cmocka_unit_test(test_members_are_notified_of_coordinator_transfer),
-        cmocka_unit_test(test_coordinator_failover_keeps_epochs_and_assignments),
-    };
-    return cmocka_run_group_tests(tests, setup, tear_down);
 }

@@ -4,12 +4,10 @@
 #include "node/service/groups/committed.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 15000, RETENTION_MS = 20000 };
 /* With the longest group name, the deletion records for this many offsets exceed the 16 MiB limit of a
@@ -55,6 +53,8 @@ static int tear_down(void **state)
     client_close(&client);
     return local_nodes_tear_down(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* ---- offsets ---- */
 
@@ -114,17 +114,15 @@ static void delete_first_offsets(uint32_t count)
     partition_set_close(&req.partitions);
 }
 
-static void test_large_group_can_be_deleted(void **state)
+TEST(test_large_group_can_be_deleted)
 {
-    (void)state;
     commit_all();
     assert_int_equal(delete_group(), 0);
     assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
 }
 
-static void test_deleting_most_offsets_of_large_group_keeps_the_rest(void **state)
+TEST(test_deleting_most_offsets_of_large_group_keeps_the_rest)
 {
-    (void)state;
     commit_all();
     delete_first_offsets(OFFSETS - 1);
     Flotilla__FetchOffsetsRequest request = FLOTILLA__FETCH_OFFSETS_REQUEST__INIT;
@@ -136,9 +134,8 @@ static void test_deleting_most_offsets_of_large_group_keeps_the_rest(void **stat
     flotilla__fetch_offsets_response__free_unpacked(left, NULL);
 }
 
-static void test_join_during_group_deletion_aborts_the_deletion(void **state)
+TEST(test_join_during_group_deletion_aborts_the_deletion)
 {
-    (void)state;
     char *topic = (char *)(uintptr_t) "orders";
     Flotilla__JoinGroupRequest join = FLOTILLA__JOIN_GROUP_REQUEST__INIT;
     join.group = group;
@@ -157,9 +154,8 @@ static bool is_deleted(void *data)
     return delete_group() == 0;
 }
 
-static void test_interrupted_group_deletion_can_be_retried(void **state)
+TEST(test_interrupted_group_deletion_can_be_retried)
 {
-    (void)state;
     commit_all();
     begin_deletion();
     client_ping(&client);
@@ -181,9 +177,8 @@ static bool no_group_is_left(void *data)
     return none;
 }
 
-static void test_large_group_expires_after_retention(void **state)
+TEST(test_large_group_expires_after_retention)
 {
-    (void)state;
     commit_all();
     assert_false(no_group_is_left(NULL));
     run_until(cluster.env, no_group_is_left, NULL, RETENTION_MS + WAIT_MS);
@@ -213,9 +208,8 @@ static int join_with_long_names(unsigned number)
     return client_call_status(&client, FRAME_JOIN_GROUP, &request.base);
 }
 
-static void test_join_over_member_memory_limit_is_rejected(void **state)
+TEST(test_join_over_member_memory_limit_is_rejected)
 {
-    (void)state;
     unsigned admitted = 0;
     while (admitted < MEMBERS && join_with_long_names(admitted) == 0)
         admitted++;
@@ -223,19 +217,4 @@ static void test_join_over_member_memory_limit_is_rejected(void **state)
     assert_int_equal(join_with_long_names(admitted), ERR_GROUP_FULL);
     assert_non_null(strstr(client.message, "limit member_bytes"));
     assert_int_equal(join_with_long_names(0), 0);
-}
-
-#define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_large_group_can_be_deleted),
-        TEST(test_deleting_most_offsets_of_large_group_keeps_the_rest),
-        TEST(test_join_during_group_deletion_aborts_the_deletion),
-        TEST(test_interrupted_group_deletion_can_be_retried),
-        TEST(test_large_group_expires_after_retention),
-        TEST(test_join_over_member_memory_limit_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,11 +4,9 @@
 #include "node/consensus/consensus_internal.h"
 #include "proto/batch.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum {
     SEED = 42,
@@ -27,6 +25,8 @@ static int set_up(void **state)
     local_nodes_open_simulated(&cluster, SEED, NODES, NULL);
     return 0;
 }
+
+TEST_FIXTURE(set_up, local_nodes_tear_down);
 
 /* Creates the topic and returns the index of its leader. */
 static unsigned create_large_topic(void)
@@ -93,9 +93,8 @@ static void fetch_largest(unsigned leader)
     client_close(&c);
 }
 
-static void test_largest_batch_is_committed_replicated_and_fetched(void **state)
+TEST(test_largest_batch_is_committed_replicated_and_fetched)
 {
-    (void)state;
     unsigned leader = create_large_topic();
     unsigned stopped = leader == 1 ? 2 : 1;
     local_nodes_stop_node(&cluster, stopped, false);
@@ -103,13 +102,4 @@ static void test_largest_batch_is_committed_replicated_and_fetched(void **state)
     local_nodes_start_node(&cluster, stopped);
     run_until(cluster.env, has_caught_up, cluster.nodes[stopped], WAIT_MS);
     fetch_largest(leader);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_largest_batch_is_committed_replicated_and_fetched, set_up,
-                                        local_nodes_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,13 +2,13 @@
  * metadata. */
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_metadata_lists_nodes_and_topics(void **state)
+GROUP_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_metadata_lists_nodes_and_topics)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -53,7 +53,7 @@ static int request_repeated_topic(struct client *c, char *topic, unsigned times)
 
 /* A client may request all topics. The node rejects a request that repeats a topic too often or lists too
  * many unknown topics. */
-static void test_metadata_with_too_many_repeated_topics_is_rejected(void **state)
+TEST(test_metadata_with_too_many_repeated_topics_is_rejected)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -98,7 +98,7 @@ static uint64_t settled_view(struct client *c, const char *topic)
     return s.view;
 }
 
-static void test_unchanged_metadata_is_not_sent_again(void **state)
+TEST(test_unchanged_metadata_is_not_sent_again)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -119,14 +119,4 @@ static void test_unchanged_metadata_is_not_sent_again(void **state)
     assert_int_equal(m->view, 0);
     flotilla__metadata_response__free_unpacked(m, NULL);
     client_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_metadata_lists_nodes_and_topics),
-        cmocka_unit_test(test_metadata_with_too_many_repeated_topics_is_rejected),
-        cmocka_unit_test(test_unchanged_metadata_is_not_sent_again),
-    };
-    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

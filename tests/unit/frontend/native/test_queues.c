@@ -10,12 +10,10 @@
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define TO_JOBS   "vhost=/ routes.routing_key=jobs routes.is_mandatory=1 "
 #define FROM_JOBS "vhost=/ queue=jobs "
@@ -106,9 +104,8 @@ static void open_node(void (*adjust)(struct node_config *config))
         client_run(&client, NULL, "putQueue", "{'queue': 'jobs', 'settings': {'backoff-on': 'none'}}"), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_node(NULL);
     return 0;
 }
@@ -118,16 +115,14 @@ static void limit_produce(struct node_config *config)
     config->quota_produce_bytes_per_s = 100 * 1024;
 }
 
-static int set_up_with_quota(void **state)
+static int set_up_with_quota(void **)
 {
-    (void)state;
     open_node(limit_produce);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&client);
     run_loop_for(cluster.env, 40000);
     assert_int_equal(cluster.nodes[0]->server.live_requests, 0);
@@ -136,9 +131,10 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_invalid_requests_fail_and_keep_the_connection(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_invalid_requests_fail_and_keep_the_connection)
 {
-    (void)state;
     assert_int_equal(client_run(&client, NULL, "putQueue", "{'queue': ''}"), ERR_INVALID_ARGUMENT);
     assert_int_equal(client_run(&client, NULL, "putExchange", "{'exchange': 'e', 'type': 'x'}"),
                      ERR_INVALID_ARGUMENT);
@@ -153,9 +149,8 @@ static void test_invalid_requests_fail_and_keep_the_connection(void **state)
                      ERR_INVALID_ARGUMENT);
 }
 
-static void test_send_with_an_invalid_batch_stores_nothing(void **state)
+TEST(test_send_with_an_invalid_batch_stores_nothing)
 {
-    (void)state;
     assert_int_equal(call(FRAME_QUEUE_SEND, TO_JOBS "routes.count=1"), ERR_CORRUPT);
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=1", 2)), ERR_INVALID_ARGUMENT);
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=4097", 4097)), ERR_TOO_LARGE);
@@ -163,9 +158,8 @@ static void test_send_with_an_invalid_batch_stores_nothing(void **state)
     assert_int_equal(count_of("ready"), 0);
 }
 
-static void test_send_to_a_missing_queue_has_one_result_for_all_messages(void **state)
+TEST(test_send_to_a_missing_queue_has_one_result_for_all_messages)
 {
-    (void)state;
     uint64_t correlation =
         post_messages(&client, "vhost=/ routes.routing_key=typo routes.is_mandatory=1 routes.count=50", 50);
     const Flotilla__Queues__SendResponse *m =
@@ -176,18 +170,16 @@ static void test_send_to_a_missing_queue_has_one_result_for_all_messages(void **
     assert_non_null(strstr(m->results[0]->message, "'typo'"));
 }
 
-static void test_deleted_queue_ends_its_receiver(void **state)
+TEST(test_deleted_queue_ends_its_receiver)
 {
-    (void)state;
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1"), 0);
     assert_int_equal(client_run(&client, NULL, "deleteQueue", "{'queue': 'jobs'}"), 0);
     assert_int_equal(next_delivery(&client)->status->error, ERR_UNKNOWN_QUEUE);
 }
 
-static void test_connection_limits_its_senders_and_receivers(void **state)
+TEST(test_connection_limits_its_senders_and_receivers)
 {
     char fields[128];
-    (void)state;
     for (int id = 0; id <= (int)limit_value(NULL, LIMIT_NATIVE_SENDERS); id++) {
         snprintf(fields, sizeof(fields), "vhost=/ routes.count=1 routes.routing_key=none sender=%d", id);
         assert_int_equal(status_of(post_messages(&client, fields, 1)),
@@ -202,10 +194,9 @@ static void test_connection_limits_its_senders_and_receivers(void **state)
     }
 }
 
-static void test_full_publisher_delays_sends_but_not_other_requests(void **state)
+TEST_WITH(test_full_publisher_delays_sends_but_not_other_requests, set_up_with_quota, tear_down)
 {
     uint64_t last = 0;
-    (void)state;
     for (int i = 0; i < 10; i++)
         last = post_large(100 * 1024, 0);
     assert_in_range(count_of("ready"), 1, 5);
@@ -213,18 +204,16 @@ static void test_full_publisher_delays_sends_but_not_other_requests(void **state
     assert_int_equal(count_of("ready"), 10);
 }
 
-static void test_settlement_of_a_message_that_is_not_held_is_reported_as_lost(void **state)
+TEST(test_settlement_of_a_message_that_is_not_held_is_reported_as_lost)
 {
-    (void)state;
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1"), 0);
     assert_int_equal(call(FRAME_QUEUE_SETTLE, FIRST_MESSAGE "settlements.outcome=1 mode=1"), 0);
     assert_false(list_empty(&client.received)); /* The report precedes the response. */
     assert_int_equal(next_delivery(&client)->lost->n_offsets, 1);
 }
 
-static void test_unsent_message_does_not_count_against_max_messages(void **state)
+TEST(test_unsent_message_does_not_count_against_max_messages)
 {
-    (void)state;
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=3", 3)), 0);
     assert_int_equal(call(FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=1 max_messages=1"), 0);
     next_delivery(&client);
@@ -234,10 +223,9 @@ static void test_unsent_message_does_not_count_against_max_messages(void **state
     assert_int_equal(count_of("ready"), 2);
 }
 
-static void test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats(void **state)
+TEST(test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats)
 {
     struct client silent;
-    (void)state;
     assert_int_equal(client_run(&client, NULL, "putQueue",
                                 "{'queue': 'solo', 'settings': {'single-active-consumer': 'true'}}"),
                      0);
@@ -259,11 +247,10 @@ static void test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats
     client_close(&silent);
 }
 
-static void test_receiver_of_a_client_that_does_not_read_pauses(void **state)
+TEST(test_receiver_of_a_client_that_does_not_read_pauses)
 {
     enum { COUNT = 300 };
     struct client reader;
-    (void)state;
     for (int i = 0; i < COUNT; i++)
         assert_int_equal(status_of(post_large(100 * 1024, 0)), 0);
     local_nodes_connect(&cluster, 0, &reader);
@@ -277,10 +264,9 @@ static void test_receiver_of_a_client_that_does_not_read_pauses(void **state)
     client_close(&reader);
 }
 
-static void test_closed_connection_returns_its_messages_and_completes_its_requests(void **state)
+TEST(test_closed_connection_returns_its_messages_and_completes_its_requests)
 {
     struct client other;
-    (void)state;
     assert_int_equal(status_of(post_messages(&client, TO_JOBS "routes.count=2", 2)), 0);
     local_nodes_connect(&cluster, 0, &other);
     post(&other, FRAME_QUEUE_RECEIVE, FROM_JOBS "prefetch=2", NULL);
@@ -297,11 +283,10 @@ static void test_closed_connection_returns_its_messages_and_completes_its_reques
                 count_of("consumers") == 0);
 }
 
-static void test_definitions_that_are_not_utf8_are_listed_as_inexact(void **state)
+TEST(test_definitions_that_are_not_utf8_are_listed_as_inexact)
 {
     static const char *const lists[] = {"listQueues", "listBindings"};
     struct visitor amqp;
-    (void)state;
     visitor_init(&amqp, &cluster, 0, NULL);
     (void)visitor_declare(&amqp, "z\xff", "");
     visitor_bind(&amqp, "amq.direct", "jobs", "key");
@@ -315,26 +300,4 @@ static void test_definitions_that_are_not_utf8_are_listed_as_inexact(void **stat
         assert_true(!first && second);
         json_decref(list);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_invalid_requests_fail_and_keep_the_connection),
-        TEST(test_send_with_an_invalid_batch_stores_nothing),
-        TEST(test_send_to_a_missing_queue_has_one_result_for_all_messages),
-        TEST(test_deleted_queue_ends_its_receiver),
-        TEST(test_connection_limits_its_senders_and_receivers),
-        cmocka_unit_test_setup_teardown(test_full_publisher_delays_sends_but_not_other_requests,
-                                        set_up_with_quota, tear_down),
-        TEST(test_settlement_of_a_message_that_is_not_held_is_reported_as_lost),
-        TEST(test_unsent_message_does_not_count_against_max_messages),
-        TEST(test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats),
-        TEST(test_receiver_of_a_client_that_does_not_read_pauses),
-        TEST(test_closed_connection_returns_its_messages_and_completes_its_requests),
-        TEST(test_definitions_that_are_not_utf8_are_listed_as_inexact),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

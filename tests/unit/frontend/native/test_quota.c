@@ -4,11 +4,8 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 42, RECORDS = 1000, BATCHES = 20, BATCHES_PER_S = 4, PROMPT_MS = 20 };
 
@@ -48,13 +45,14 @@ static void start(void (*adjust)(struct node_config *config))
     started_ms = now_ms();
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     client_close(&client);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 /* Sends BATCHES produce requests and returns the correlation id of the first. */
 static uint64_t send_batches(int acks)
@@ -95,9 +93,8 @@ static void assert_rate_was_kept(unsigned unpaid)
     assert_in_range(now_ms() - started_ms, all_ms - unpaid * 1000 / BATCHES_PER_S - 1, all_ms);
 }
 
-static void test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quota(void **state)
+TEST(test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quota)
 {
-    (void)state;
     start(limit_produce);
     uint64_t first = send_batches(-1);
     assert_ping_is_prompt();
@@ -105,13 +102,12 @@ static void test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quot
     assert_rate_was_kept(1);
 }
 
-static void test_delayed_produces_are_rejected_and_never_run_when_the_session_ends(void **state)
+TEST(test_delayed_produces_are_rejected_and_never_run_when_the_session_ends)
 {
     static const char *const users[] = {"alice", NULL};
     struct client admin;
     unsigned stored = 0;
     int64_t offset;
-    (void)state;
     local_nodes_open_with_users(&cluster, SEED, 1, users, limit_produce_permissively);
     local_nodes_connect(&cluster, 0, &admin);
     local_nodes_connect_as(&cluster, 0, &client, "alice");
@@ -138,9 +134,8 @@ static void test_delayed_produces_are_rejected_and_never_run_when_the_session_en
     client_close(&admin);
 }
 
-static void test_acks_0_produce_is_delayed_when_over_quota(void **state)
+TEST(test_acks_0_produce_is_delayed_when_over_quota)
 {
-    (void)state;
     int64_t offset;
     start(limit_produce);
     send_batches(0);
@@ -149,9 +144,8 @@ static void test_acks_0_produce_is_delayed_when_over_quota(void **state)
     assert_true(now_ms() - started_ms >= BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS - 1);
 }
 
-static void test_throttled_produce_is_served_when_node_stops(void **state)
+TEST(test_throttled_produce_is_served_when_node_stops)
 {
-    (void)state;
     start(limit_produce);
     uint64_t first = send_batches(-1);
     assert_ping_is_prompt();
@@ -192,9 +186,8 @@ static unsigned take_keepalives(void)
 
 /* A paused connection is not read, so the node cannot respond to pings. Without keepalives, the client would
  * reconnect and resend its batches. */
-static void test_connection_gets_keepalives_while_paused_by_quota(void **state)
+TEST(test_connection_gets_keepalives_while_paused_by_quota)
 {
-    (void)state;
     enum { KEEPALIVE_MS = 300, INTERVALS = 20 };
     start(limit_produce_and_memory);
     reconnect_with_keepalive(KEEPALIVE_MS);
@@ -206,9 +199,8 @@ static void test_connection_gets_keepalives_while_paused_by_quota(void **state)
 }
 
 /* Older clients close the connection when they receive an unknown frame. */
-static void test_paused_connection_gets_no_keepalives_unless_client_requested_them(void **state)
+TEST(test_paused_connection_gets_no_keepalives_unless_client_requested_them)
 {
-    (void)state;
     start(limit_produce_and_memory);
     send_batches(-1);
     sim_run_for(cluster.sim, 5 * NS_PER_S);
@@ -222,9 +214,8 @@ static void fill_topic(void)
     started_ms = now_ms();
 }
 
-static void test_subscription_receives_records_at_quota_rate(void **state)
+TEST(test_subscription_receives_records_at_quota_rate)
 {
-    (void)state;
     fill_topic();
     Flotilla__SubscribeRequest request = FLOTILLA__SUBSCRIBE_REQUEST__INIT;
     request.topic_id = topic_id_field(topic_id);
@@ -257,18 +248,16 @@ static unsigned await_fetch(uint64_t correlation)
     return batches;
 }
 
-static void test_fetch_over_quota_is_delayed(void **state)
+TEST(test_fetch_over_quota_is_delayed)
 {
-    (void)state;
     fill_topic();
     for (unsigned batches = 0; batches < BATCHES;)
         batches += await_fetch(send_fetch(batches * RECORDS));
     assert_rate_was_kept(BATCHES_PER_S);
 }
 
-static void test_waiting_and_throttled_fetches_get_responses_when_node_stops(void **state)
+TEST(test_waiting_and_throttled_fetches_get_responses_when_node_stops)
 {
-    (void)state;
     fill_topic();
     Flotilla__FetchRequest poll = FLOTILLA__FETCH_REQUEST__INIT;
     poll.topic_id = topic_id_field(topic_id);
@@ -286,9 +275,8 @@ static void test_waiting_and_throttled_fetches_get_responses_when_node_stops(voi
 }
 
 /* The node admits all concurrent fetches before it charges the first one. */
-static void test_concurrent_fetches_overdraw_quota_by_at_most_two_bursts(void **state)
+TEST(test_concurrent_fetches_overdraw_quota_by_at_most_two_bursts)
 {
-    (void)state;
     enum { FETCHES = 21 };
     fill_topic();
     Flotilla__FetchRequest request = FLOTILLA__FETCH_REQUEST__INIT;
@@ -311,25 +299,11 @@ static void test_concurrent_fetches_overdraw_quota_by_at_most_two_bursts(void **
     assert_true(await_fetch(send_fetch(0)) > 0);
 }
 
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quota),
-        TEST(test_delayed_produces_are_rejected_and_never_run_when_the_session_ends),
-        TEST(test_acks_0_produce_is_delayed_when_over_quota),
-        TEST(test_throttled_produce_is_served_when_node_stops),
-        TEST(test_connection_gets_keepalives_while_paused_by_quota),
-        TEST(test_paused_connection_gets_no_keepalives_unless_client_requested_them),
-        TEST(test_waiting_and_throttled_fetches_get_responses_when_node_stops),
-        TEST(test_subscription_receives_records_at_quota_rate),
-        TEST(test_fetch_over_quota_is_delayed),
-        TEST(test_concurrent_fetches_overdraw_quota_by_at_most_two_bursts),
-    };
     bytes_init(&batch);
     make_batch(&batch, "value", RECORDS, 1000);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     bytes_close(&batch);
     return failed;
 }

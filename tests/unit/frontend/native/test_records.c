@@ -1,12 +1,11 @@
 /* Tests producing, fetching and offset lookups over the native protocol. */
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
-static void test_fetch_returns_produced_records(void **state)
+GROUP_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_fetch_returns_produced_records)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -24,7 +23,7 @@ static void test_fetch_returns_produced_records(void **state)
 }
 
 /* Pipelined requests must get offsets in the order in which they were sent. */
-static void test_pipelined_produces_are_stored_in_order(void **state)
+TEST(test_pipelined_produces_are_stored_in_order)
 {
     struct local_nodes *cluster = *state;
     enum { REQUESTS = 200 };
@@ -68,7 +67,7 @@ static int64_t list_offset(struct client *c, const uint8_t *id, int64_t timestam
     return offset;
 }
 
-static void test_produce_without_acks_is_stored_without_response(void **state)
+TEST(test_produce_without_acks_is_stored_without_response)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -94,7 +93,7 @@ static void test_produce_without_acks_is_stored_without_response(void **state)
     client_close(&c);
 }
 
-static void test_init_producer_returns_unique_ids(void **state)
+TEST(test_init_producer_returns_unique_ids)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -110,15 +109,4 @@ static void test_init_producer_returns_unique_ids(void **state)
     }
     assert_int_not_equal(ids[0], ids[1]);
     client_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_fetch_returns_produced_records),
-        cmocka_unit_test(test_pipelined_produces_are_stored_in_order),
-        cmocka_unit_test(test_produce_without_acks_is_stored_without_response),
-        cmocka_unit_test(test_init_producer_returns_unique_ids),
-    };
-    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

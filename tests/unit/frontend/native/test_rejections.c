@@ -4,11 +4,9 @@
 #include "proto/error.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static uint64_t seed;
 
@@ -41,7 +39,9 @@ static int produce_three(struct client *c, ProtobufCBinaryData topic_id, bool is
     return error;
 }
 
-static void test_invalid_requests_return_specific_errors(void **state)
+GROUP_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_invalid_requests_return_specific_errors)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -70,7 +70,7 @@ static void test_invalid_requests_return_specific_errors(void **state)
     client_close(&c);
 }
 
-static void test_produce_to_internal_topic_is_rejected(void **state)
+TEST(test_produce_to_internal_topic_is_rejected)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -98,7 +98,7 @@ static void assert_disconnected(const struct local_nodes *cluster, enum opening 
     client_close(&c);
 }
 
-static void test_protocol_violation_returns_error_and_closes_connection(void **state)
+TEST(test_protocol_violation_returns_error_and_closes_connection)
 {
     struct local_nodes *cluster = *state;
     unsigned char head[FRAME_HEAD_SIZE];
@@ -117,7 +117,7 @@ static void test_protocol_violation_returns_error_and_closes_connection(void **s
     assert_disconnected(cluster, AFTER_HELLO, head, ERR_PROTOCOL);
 }
 
-static void test_http_request_on_native_port_closes_connection(void **state)
+TEST(test_http_request_on_native_port_closes_connection)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -127,7 +127,7 @@ static void test_http_request_on_native_port_closes_connection(void **state)
     client_close(&c);
 }
 
-static void test_hello_with_wrong_version_or_cluster_is_rejected(void **state)
+TEST(test_hello_with_wrong_version_or_cluster_is_rejected)
 {
     struct local_nodes *cluster = *state;
     static const struct {
@@ -153,7 +153,7 @@ static void test_hello_with_wrong_version_or_cluster_is_rejected(void **state)
 
 /* Sends truncated and random headers with each request type. The node must still respond to a PING
  * afterwards. */
-static void test_random_headers_do_not_crash_the_node(void **state)
+TEST(test_random_headers_do_not_crash_the_node)
 {
     struct local_nodes *cluster = *state;
     struct prng prng;
@@ -176,16 +176,8 @@ static void test_random_headers_do_not_crash_the_node(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     seed = unit_seed();
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_invalid_requests_return_specific_errors),
-        cmocka_unit_test(test_produce_to_internal_topic_is_rejected),
-        cmocka_unit_test(test_protocol_violation_returns_error_and_closes_connection),
-        cmocka_unit_test(test_http_request_on_native_port_closes_connection),
-        cmocka_unit_test(test_hello_with_wrong_version_or_cluster_is_rejected),
-        cmocka_unit_test(test_random_headers_do_not_crash_the_node),
-    };
-    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
+    return test_main(argc, argv);
 }

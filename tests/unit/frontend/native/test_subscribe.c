@@ -3,10 +3,8 @@
 #include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Subscribes to partition 0 of the topic and returns the error code. */
 static int subscribe(struct client *c, const uint8_t *id, uint64_t subscription, int64_t offset,
@@ -47,7 +45,9 @@ static void assert_ends_with(struct client *c, uint64_t subscription, int error)
     received_free(r);
 }
 
-static void test_subscription_receives_records_until_unsubscribed(void **state)
+GROUP_FIXTURE(local_nodes_set_up_one, local_nodes_tear_down);
+
+TEST(test_subscription_receives_records_until_unsubscribed)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -70,7 +70,7 @@ static void test_subscription_receives_records_until_unsubscribed(void **state)
 }
 
 /* One batch may exceed the credit. Further batches are pushed only after the client grants more. */
-static void test_pushes_stop_when_credit_is_exhausted(void **state)
+TEST(test_pushes_stop_when_credit_is_exhausted)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -145,7 +145,7 @@ static int64_t read_two_streams(struct client *c, const uint8_t *id, uint64_t fi
 /* Two long streams on one connection advance concurrently: neither waits for the other to finish. Their
  * speeds can differ, because each has its own disk read in flight and cached records are read faster. On a
  * busy machine one read may stall for a whole attempt, so the test retries. */
-static void test_two_subscriptions_on_one_connection_advance_concurrently(void **state)
+TEST(test_two_subscriptions_on_one_connection_advance_concurrently)
 {
     struct local_nodes *cluster = *state;
     enum { BATCHES = 80, RECORDS = 5000, TOTAL = BATCHES * RECORDS, ATTEMPTS = 20 };
@@ -162,7 +162,7 @@ static void test_two_subscriptions_on_one_connection_advance_concurrently(void *
     client_close(&c);
 }
 
-static void test_subscription_without_memory_waits_and_then_continues(void **state)
+TEST(test_subscription_without_memory_waits_and_then_continues)
 {
     struct local_nodes *cluster = *state;
     struct server *server = &cluster->nodes[0]->server;
@@ -178,15 +178,4 @@ static void test_subscription_without_memory_waits_and_then_continues(void **sta
     assert_true(list_empty(&c.received));
     take_pushes(&c, "m", 10);
     client_close(&c);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_subscription_receives_records_until_unsubscribed),
-        cmocka_unit_test(test_pushes_stop_when_credit_is_exhausted),
-        cmocka_unit_test(test_two_subscriptions_on_one_connection_advance_concurrently),
-        cmocka_unit_test(test_subscription_without_memory_waits_and_then_continues),
-    };
-    return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

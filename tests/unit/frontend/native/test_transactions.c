@@ -5,13 +5,11 @@
 #include "proto/schema/client_transactions.pb-c.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
-#include <setjmp.h>
 #include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { ARENA_BYTES = 1 << 20, TRIES = 1000 };
 
@@ -154,7 +152,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_commit_starts_new_epoch_and_can_be_repeated(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_commit_starts_new_epoch_and_can_be_repeated)
 {
     struct fixture *f = *state;
     struct identity p = init(f, "t");
@@ -170,7 +170,7 @@ static void test_commit_starts_new_epoch_and_can_be_repeated(void **state)
     assert_int_equal(write_record(f, next), ERR_FENCED_PRODUCER);
 }
 
-static void test_offsets_in_transaction_are_unstable_until_commit(void **state)
+TEST(test_offsets_in_transaction_are_unstable_until_commit)
 {
     struct fixture *f = *state;
     struct identity p = init(f, "t");
@@ -192,7 +192,7 @@ static void test_offsets_in_transaction_are_unstable_until_commit(void **state)
     assert_int_equal(m->offsets[0]->offset, 5);
 }
 
-static void test_replaced_producer_cannot_obtain_an_epoch(void **state)
+TEST(test_replaced_producer_cannot_obtain_an_epoch)
 {
     struct fixture *f = *state;
     struct identity p = init(f, "t");
@@ -203,7 +203,7 @@ static void test_replaced_producer_cannot_obtain_an_epoch(void **state)
     assert_int_equal(recover(f, p), ERR_FENCED_PRODUCER);
 }
 
-static void test_producer_aborted_by_operator_recovers(void **state)
+TEST(test_producer_aborted_by_operator_recovers)
 {
     struct fixture *f = *state;
     struct identity p = init(f, "t");
@@ -215,7 +215,7 @@ static void test_producer_aborted_by_operator_recovers(void **state)
     assert_int_equal(write_record(f, identity_of(f)), 0);
 }
 
-static void test_list_and_describe_show_open_transaction(void **state)
+TEST(test_list_and_describe_show_open_transaction)
 {
     static const char partition[] = "{'topic': 'orders', 'partition': 0}";
     struct fixture *f = *state;
@@ -251,7 +251,7 @@ static void test_list_and_describe_show_open_transaction(void **state)
     assert_int_equal(count_items(f, "listOpenTransactions", partition), 0);
 }
 
-static void test_invalid_requests_are_rejected(void **state)
+TEST(test_invalid_requests_are_rejected)
 {
     static const struct {
         uint16_t type;
@@ -272,19 +272,4 @@ static void test_invalid_requests_are_rejected(void **state)
         assert_int_equal(call(*state, cases[i].type, "%s", cases[i].fields), cases[i].error);
     assert_int_equal(run(*state, "listTransactions", "{'state': 'ongoing,open'}"), ERR_INVALID_ARGUMENT);
     assert_int_equal(run(*state, "getTransaction", "{'id': 't'}"), ERR_UNKNOWN_TRANSACTION);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit_starts_new_epoch_and_can_be_repeated),
-        TEST(test_offsets_in_transaction_are_unstable_until_commit),
-        TEST(test_replaced_producer_cannot_obtain_an_epoch),
-        TEST(test_producer_aborted_by_operator_recovers),
-        TEST(test_list_and_describe_show_open_transaction),
-        TEST(test_invalid_requests_are_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,10 +11,9 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define SECONDS "000000000"
 #define DURABLE "'durable_name':'c','ack_policy':'explicit'"
@@ -125,9 +124,8 @@ static inline void open_clients(unsigned api_index)
     nats_client_send(&puller, "SUB in in\r\n");
 }
 
-static inline int set_up(void **state)
+static inline int set_up(void **)
 {
-    (void)state;
     static unsigned count;
     snprintf(stream, sizeof stream, "s%u", count++);
     open_clients(count);
@@ -135,9 +133,8 @@ static inline int set_up(void **state)
                         text("{'name':'%s','subjects':['%s.*'],'num_replicas':3}", stream, stream));
 }
 
-static inline int close_clients(void **state)
+static inline int close_clients(void **)
 {
-    (void)state;
     nats_client_close(&api);
     nats_client_close(&puller);
     return 0;
@@ -168,7 +165,5 @@ static inline void on_altered(struct definition_req *req, int status)
     (void)req;
     assert_int_equal(status, 0);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, close_clients)
 
 #endif

@@ -4,9 +4,10 @@
 #include "node/partition/internal.h"
 #include "node/queue/log/queue_log.h"
 
-static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
+TEST_FIXTURE(set_up, close_clients);
+
+TEST(test_advisories_reach_a_subscriber_and_a_stream)
 {
-    (void)state;
     const char *advisories = "$JS.EVENT.ADVISORY.CONSUMER";
     assert_int_equal(request("$JS.API.STREAM.CREATE.dead",
                              text("{'name':'dead','subjects':['%s.*.%s.c']}", advisories, stream)),
@@ -45,9 +46,8 @@ static void test_advisories_reach_a_subscriber_and_a_stream(void **state)
                      10052);
 }
 
-static void test_purge_causes_no_advisory(void **state)
+TEST(test_purge_causes_no_advisory)
 {
-    (void)state;
     capture_advisories("CREATE", "");
     publish("abbcde");
     CREATE(DURABLE);
@@ -63,9 +63,8 @@ static void test_purge_causes_no_advisory(void **state)
     assert_int_equal(number(NULL, "num_ack_pending"), 0);
 }
 
-static void test_rollup_causes_an_advisory_only_for_a_single_message(void **state)
+TEST(test_rollup_causes_an_advisory_only_for_a_single_message)
 {
-    (void)state;
     assert_int_equal(
         call_stream("UPDATE", "",
                     text("{'name':'%s','subjects':['%s.*'],'allow_rollup_hdrs':true}", stream, stream)),
@@ -82,9 +81,8 @@ static void test_rollup_causes_an_advisory_only_for_a_single_message(void **stat
     assert_int_equal(count_messages("d"), 1);
 }
 
-static void test_advisory_respects_the_configuration_of_its_stream(void **state)
+TEST(test_advisory_respects_the_configuration_of_its_stream)
 {
-    (void)state;
     capture_advisories("CREATE", "");
     capture_advisories("UPDATE", ",'sealed':true");
     publish("a");
@@ -109,9 +107,8 @@ static int64_t define_capture(const char *operation, const char *suffix, const c
                             suffix, stream, source, fields));
 }
 
-static void test_cycle_of_streams_that_await_their_consumers_is_rejected(void **state)
+TEST(test_cycle_of_streams_that_await_their_consumers_is_rejected)
 {
-    (void)state;
     assert_int_equal(define_capture("CREATE", "a", "a", AWAITING), 10052);
     assert_int_equal(define_capture("CREATE", "a", "b", AWAITING), 0);
     assert_int_equal(define_capture("CREATE", "b", "c", AWAITING), 10052);
@@ -121,9 +118,8 @@ static void test_cycle_of_streams_that_await_their_consumers_is_rejected(void **
     assert_int_equal(call_stream("UPDATE", "b", text("{'name':'%sb'," AWAITING "}", stream)), 0);
 }
 
-static void test_lowered_limit_per_subject_applies_to_a_work_queue(void **state)
+TEST(test_lowered_limit_per_subject_applies_to_a_work_queue)
 {
-    (void)state;
     strcat(stream, "w");
     for (int limit = 3; limit > 0; limit -= 2) {
         const char *body = text("{'name':'%s','subjects':['%s.*'],'retention':'workqueue','discard':'new',"
@@ -137,9 +133,8 @@ static void test_lowered_limit_per_subject_applies_to_a_work_queue(void **state)
     }
 }
 
-static void test_advisory_above_max_msg_size_is_not_stored(void **state)
+TEST(test_advisory_above_max_msg_size_is_not_stored)
 {
-    (void)state;
     capture_advisories("CREATE", ",'max_msg_size':300");
     publish("ab");
     CREATE(DURABLE);
@@ -150,9 +145,8 @@ static void test_advisory_above_max_msg_size_is_not_stored(void **state)
     assert_int_equal(count_messages("d"), 1);
 }
 
-static void test_lowered_max_deliver_applies_to_a_waiting_message(void **state)
+TEST(test_lowered_max_deliver_applies_to_a_waiting_message)
 {
-    (void)state;
     capture_advisories("CREATE", "");
     publish("a");
     CREATE(DURABLE ",'max_deliver':5,'ack_wait':1" SECONDS);
@@ -167,9 +161,8 @@ static void test_lowered_max_deliver_applies_to_a_waiting_message(void **state)
     assert_int_equal(count_messages("d"), 1);
 }
 
-static void test_late_settlement_removes_an_exhausted_message(void **state)
+TEST(test_late_settlement_removes_an_exhausted_message)
 {
-    (void)state;
     static const char *const cases[][3] = {{"workqueue", "explicit", "+TERM"}, {"interest", "all", "+ACK"}};
     for (size_t i = 0; i < 2; i++) {
         strcat(stream, "w");
@@ -191,9 +184,8 @@ static void test_late_settlement_removes_an_exhausted_message(void **state)
     }
 }
 
-static void test_advisory_outlives_a_dead_letter_that_the_stream_removes(void **state)
+TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes)
 {
-    (void)state;
     static const struct queue_setting full[] = {{"max-length", "1"}, {"overflow", "reject-publish"}};
     static const struct queue_setting changes[] = {{"dead-letter", "queue"}, {"dead-letter-queue", "full"}};
     struct session session;
@@ -266,9 +258,8 @@ static void fail_over(unsigned leader)
     pass_seconds(5);
 }
 
-static void test_failover_after_a_purge_reports_only_the_deleted_message(void **state)
+TEST(test_failover_after_a_purge_reports_only_the_deleted_message)
 {
-    (void)state;
     capture_advisories("CREATE", "");
     publish("abcbde");
     CREATE(DURABLE ",'ack_wait':600" SECONDS);
@@ -290,9 +281,8 @@ static void test_failover_after_a_purge_reports_only_the_deleted_message(void **
         assert_int_equal(partition_silent_removals(replica_at(i))->runs, 0);
 }
 
-static void test_failover_after_an_acknowledgement_causes_no_advisory(void **state)
+TEST(test_failover_after_an_acknowledgement_causes_no_advisory)
 {
-    (void)state;
     for (size_t i = 0; i < 2; i++) {
         create_stream_with(i == 0 ? "workqueue" : "interest");
         capture_advisories("CREATE", "");
@@ -309,9 +299,8 @@ static void test_failover_after_an_acknowledgement_causes_no_advisory(void **sta
 }
 
 /* The advisories wait, because their stream is full. */
-static void test_settlement_during_the_advisory_removes_the_message(void **state)
+TEST(test_settlement_during_the_advisory_removes_the_message)
 {
-    (void)state;
     static const char *const cases[][3] = {
         {"workqueue", "explicit", "+ACK"}, {"workqueue", "explicit", "+TERM"}, {"interest", "all", "+ACK"}};
     for (size_t i = 0; i < 3; i++) {
@@ -336,9 +325,8 @@ static void test_settlement_during_the_advisory_removes_the_message(void **state
     }
 }
 
-static void test_sampled_acknowledgement_reaches_a_subscriber_and_a_stream(void **state)
+TEST(test_sampled_acknowledgement_reaches_a_subscriber_and_a_stream)
 {
-    (void)state;
     char subject[64];
     snprintf(subject, sizeof subject, "$JS.EVENT.METRIC.CONSUMER.ACK.%s.c", stream);
     assert_int_equal(call_stream("CREATE", "d", text("{'name':'%sd','subjects':['%s']}", stream, subject)),
@@ -373,26 +361,10 @@ static void test_sampled_acknowledgement_reaches_a_subscriber_and_a_stream(void 
     assert_in_range(count_messages("d") - 1, 5, COUNT - 5);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_advisories_reach_a_subscriber_and_a_stream),
-        TEST(test_purge_causes_no_advisory),
-        TEST(test_rollup_causes_an_advisory_only_for_a_single_message),
-        TEST(test_advisory_respects_the_configuration_of_its_stream),
-        TEST(test_cycle_of_streams_that_await_their_consumers_is_rejected),
-        TEST(test_lowered_limit_per_subject_applies_to_a_work_queue),
-        TEST(test_advisory_above_max_msg_size_is_not_stored),
-        TEST(test_lowered_max_deliver_applies_to_a_waiting_message),
-        TEST(test_late_settlement_removes_an_exhausted_message),
-        TEST(test_advisory_outlives_a_dead_letter_that_the_stream_removes),
-        TEST(test_failover_after_a_purge_reports_only_the_deleted_message),
-        TEST(test_failover_after_an_acknowledgement_causes_no_advisory),
-        TEST(test_settlement_during_the_advisory_removes_the_message),
-        TEST(test_sampled_acknowledgement_reaches_a_subscriber_and_a_stream),
-    };
     local_nodes_open_simulated(&cluster, 1, 3, nats_enable);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     json_decref(response);
     local_nodes_close(&cluster);
     return failed;

@@ -5,11 +5,9 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define EXPECT(client, line) assert_string_equal(nats_client_receive(client), line)
 
@@ -33,22 +31,22 @@ static void reconnect(struct nats_client *c)
     nats_client_connect(c, local_nodes_env(&cluster, 0), node_port(cluster.nodes[0], "nats"), NULL);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(clients, 0, sizeof(clients));
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     nats_client_close(a);
     if (b->wire.connected)
         nats_client_close(b);
     local_nodes_close(&cluster);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void subscribe(struct nats_client *c, const char *arguments)
 {
@@ -64,9 +62,8 @@ static void publish_large(struct nats_client *c, int size, int number)
 
 /* ---- operations ---- */
 
-static void test_message_crosses_nodes_with_headers_only_if_supported(void **state)
+TEST(test_message_crosses_nodes_with_headers_only_if_supported)
 {
-    (void)state;
     start(2, nats_enable);
     subscribe(a, "s.* 7");
     nats_client_publish(b, "s.x", "r", "K: v\r\n", "a\r\nb");
@@ -80,9 +77,8 @@ static void test_message_crosses_nodes_with_headers_only_if_supported(void **sta
     assert_string_equal(a->body, "a\r\nb");
 }
 
-static void test_pong_waits_until_other_nodes_know_the_subscription(void **state)
+TEST(test_pong_waits_until_other_nodes_know_the_subscription)
 {
-    (void)state;
     start(2, nats_enable);
     run_loop_for(cluster.env, 2000);
     nats_client_flush(a);
@@ -110,10 +106,9 @@ static int publish_on_other_core(void)
     return subject_publish(&session, &(struct subject_message){.subject = "s"});
 }
 
-static void test_drain_gets_every_message_that_another_core_has_routed(void **state)
+TEST(test_drain_gets_every_message_that_another_core_has_routed)
 {
     static const char *const subscriptions[] = {"s 1", "s workers 1"};
-    (void)state;
     local_nodes_open_simulated(&cluster, unit_seed(), 1, use_cores);
     run_loop_for(cluster.env, 2000);
     nats_client_open(a, &cluster, 0, NULL);
@@ -131,9 +126,8 @@ static void test_drain_gets_every_message_that_another_core_has_routed(void **st
     }
 }
 
-static void test_unsubscribe_ends_without_ping_and_frees_its_id(void **state)
+TEST(test_unsubscribe_ends_without_ping_and_frees_its_id)
 {
-    (void)state;
     start(2, nats_enable);
     run_loop_for(cluster.env, 2000);
     nats_client_send(a, "SUB s 1\r\nSUB s 2\r\nUNSUB 1\r\nUNSUB 2\r\nUNSUB 2\r\nPUB s 0\r\n\r\nSUB * 1\r\n");
@@ -147,9 +141,8 @@ static void test_unsubscribe_ends_without_ping_and_frees_its_id(void **state)
     assert_int_equal(local_nodes_metric(&cluster, 0, "flotilla_subject_subscriptions"), 0);
 }
 
-static void test_unsubscribe_count_includes_earlier_messages(void **state)
+TEST(test_unsubscribe_count_includes_earlier_messages)
 {
-    (void)state;
     start(1, nats_enable);
     nats_client_send(a, "SUB s 1\r\nSUB s 1\r\nPUB s 0\r\n\r\nUNSUB 1 2\r\nPUB s 1\r\nx\r\nPUB s 0\r\n\r\n"
                         "SUB s 2\r\nUNSUB 2\r\nUNSUB 3\r\nPUB s 0\r\n\r\n");
@@ -158,9 +151,8 @@ static void test_unsubscribe_count_includes_earlier_messages(void **state)
     nats_client_flush(a);
 }
 
-static void test_verbose_pedantic_and_echo_change_the_responses(void **state)
+TEST(test_verbose_pedantic_and_echo_change_the_responses)
 {
-    (void)state;
     start(1, nats_enable);
     reconnect(a);
     nats_client_send(a,
@@ -174,9 +166,8 @@ static void test_verbose_pedantic_and_echo_change_the_responses(void **state)
     EXPECT(a, "MSG s 1 0");
 }
 
-static void test_no_responders_reaches_only_a_requester_that_asked_for_it(void **state)
+TEST(test_no_responders_reaches_only_a_requester_that_asked_for_it)
 {
-    (void)state;
     start(1, nats_enable);
     reconnect(b);
     nats_client_handshake(b, ",\"no_responders\":false");
@@ -187,9 +178,8 @@ static void test_no_responders_reaches_only_a_requester_that_asked_for_it(void *
     nats_client_flush(b);
 }
 
-static void test_largest_payloads_reach_each_subscriber_intact(void **state)
+TEST(test_largest_payloads_reach_each_subscriber_intact)
 {
-    (void)state;
     start(1, nats_enable);
     subscribe(a, "s 1");
     subscribe(a, "s 2");
@@ -201,7 +191,7 @@ static void test_largest_payloads_reach_each_subscriber_intact(void **state)
 
 /* ---- errors ---- */
 
-static void test_bad_input_gets_its_error_and_closes_the_connection(void **state)
+TEST(test_bad_input_gets_its_error_and_closes_the_connection)
 {
     static const char *const cases[][2] = {
         {"PUBLISH s 0", "Unknown Protocol Operation"},
@@ -225,7 +215,6 @@ static void test_bad_input_gets_its_error_and_closes_the_connection(void **state
         {"PONG\r\nCONNECT {}", "first operation"},
         {"PUB s 9", "Authentication Timeout"},
     };
-    (void)state;
     start(1, nats_enable);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         reconnect(a);
@@ -242,9 +231,8 @@ static void test_bad_input_gets_its_error_and_closes_the_connection(void **state
     EXPECT(a, "");
 }
 
-static void test_connection_without_pongs_is_closed_as_stale(void **state)
+TEST(test_connection_without_pongs_is_closed_as_stale)
 {
-    (void)state;
     start(1, nats_enable);
     for (int i = 0; i <= NATS_PINGS_PENDING_MAX; i++) {
         run_loop_for(cluster.env, NATS_PING_INTERVAL_MS);
@@ -255,9 +243,8 @@ static void test_connection_without_pongs_is_closed_as_stale(void **state)
     EXPECT(a, "");
 }
 
-static void test_node_without_metadata_reports_that_it_is_starting(void **state)
+TEST(test_node_without_metadata_reports_that_it_is_starting)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, unit_seed(), 2, nats_enable);
     local_nodes_stop_node(&cluster, 1, false);
     local_nodes_stop_node(&cluster, 0, false);
@@ -266,10 +253,9 @@ static void test_node_without_metadata_reports_that_it_is_starting(void **state)
     assert_non_null(strstr(nats_client_handshake(a, ""), "-ERR 'this node is starting"));
 }
 
-static void test_starting_node_does_not_report_an_authorization_error(void **state)
+TEST(test_starting_node_does_not_report_an_authorization_error)
 {
     static const char *const users[] = {"alice", NULL};
-    (void)state;
     local_nodes_open_with_users(&cluster, unit_seed(), 2, users, nats_enable);
     local_nodes_stop_node(&cluster, 1, false);
     local_nodes_stop_node(&cluster, 0, false);
@@ -286,9 +272,8 @@ static void test_starting_node_does_not_report_an_authorization_error(void **sta
 
 /* ---- flow control ---- */
 
-static void test_subscriber_that_does_not_read_is_closed_and_publisher_continues(void **state)
+TEST(test_subscriber_that_does_not_read_is_closed_and_publisher_continues)
 {
-    (void)state;
     start(1, nats_enable);
     cluster.nodes[0]->config.clients_bytes = 2 * MIB;
     subscribe(a, "s 1");
@@ -313,9 +298,8 @@ static void limit_fetch_rate(struct node_config *config)
     config->quota_fetch_bytes_per_s = 1000;
 }
 
-static void test_subscriber_far_over_its_quota_misses_messages(void **state)
+TEST(test_subscriber_far_over_its_quota_misses_messages)
 {
-    (void)state;
     start(2, limit_fetch_rate);
     subscribe(a, "s 1");
     for (int i = 0; i < 5; i++)
@@ -331,9 +315,8 @@ static void test_subscriber_far_over_its_quota_misses_messages(void **state)
     assert_int_equal((unsigned)local_nodes_metric(&cluster, 0, "flotilla_subject_over_quota_total"), 3);
 }
 
-static void test_publisher_over_its_quota_is_delayed_without_loss(void **state)
+TEST(test_publisher_over_its_quota_is_delayed_without_loss)
 {
-    (void)state;
     start(1, limit_rate);
     subscribe(a, "s 1");
     for (int i = 0; i < 10; i++)
@@ -346,9 +329,8 @@ static void test_publisher_over_its_quota_is_delayed_without_loss(void **state)
 
 /* ---- INFO ---- */
 
-static void test_info_announces_a_stop_and_a_changed_address(void **state)
+TEST(test_info_announces_a_stop_and_a_changed_address)
 {
-    (void)state;
     start(3, nats_enable);
     assert_null(strstr(b->info, "ldm"));
     local_nodes_stop_node(&cluster, 2, true);
@@ -362,9 +344,8 @@ static void test_info_announces_a_stop_and_a_changed_address(void **state)
 }
 
 /* The poll reads the metadata, which a stopping node frees soon after its connections have closed. */
-static void test_poll_for_info_ends_with_the_last_connection(void **state)
+TEST(test_poll_for_info_ends_with_the_last_connection)
 {
-    (void)state;
     start(1, nats_enable);
     struct nats_frontend *f = server_connection_state(&cluster.nodes[0]->server, &nats_protocol);
     reconnect(b);
@@ -372,41 +353,4 @@ static void test_poll_for_info_ends_with_the_last_connection(void **state)
     reconnect(a);
     run_loop_for(cluster.env, 100);
     assert_false(env_timer_running(&f->info_poll));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_message_crosses_nodes_with_headers_only_if_supported, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_pong_waits_until_other_nodes_know_the_subscription, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_drain_gets_every_message_that_another_core_has_routed, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_unsubscribe_ends_without_ping_and_frees_its_id, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_unsubscribe_count_includes_earlier_messages, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_verbose_pedantic_and_echo_change_the_responses, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_no_responders_reaches_only_a_requester_that_asked_for_it, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_largest_payloads_reach_each_subscriber_intact, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_bad_input_gets_its_error_and_closes_the_connection, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_connection_without_pongs_is_closed_as_stale, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_node_without_metadata_reports_that_it_is_starting, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_starting_node_does_not_report_an_authorization_error, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_subscriber_that_does_not_read_is_closed_and_publisher_continues,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_subscriber_far_over_its_quota_misses_messages, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_publisher_over_its_quota_is_delayed_without_loss, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_info_announces_a_stop_and_a_changed_address, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_poll_for_info_ends_with_the_last_connection, set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

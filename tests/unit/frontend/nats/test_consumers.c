@@ -2,9 +2,10 @@
 #include "node/env/limit_usage.h"
 #include "tests/unit/frontend/nats/helper_consumers.h"
 
-static void test_filtered_consumer_counts_down_to_zero(void **state)
+TEST_FIXTURE(set_up, close_clients);
+
+TEST(test_filtered_consumer_counts_down_to_zero)
 {
-    (void)state;
     publish("axbxaxx");
     CREATE(DURABLE ",'filter_subjects':['*.a','*.b']");
     assert_int_equal(number(NULL, "num_pending"), 3);
@@ -13,9 +14,8 @@ static void test_filtered_consumer_counts_down_to_zero(void **state)
     assert_pull(ALL, "b:1.3.2.1 a:1.5.3.0 408");
 }
 
-static void test_concurrent_pulls_report_zero_pending_only_once(void **state)
+TEST(test_concurrent_pulls_report_zero_pending_only_once)
 {
-    (void)state;
     publish("abcd");
     CREATE(DURABLE);
     const char *pull = text("PUB $JS.API.CONSUMER.MSG.NEXT.%s.c in 1\r\n2\r\n", stream);
@@ -23,9 +23,8 @@ static void test_concurrent_pulls_report_zero_pending_only_once(void **state)
     assert_string_equal(receive(4), "a:1.1.1.3 b:1.2.2.2 c:1.3.3.1 d:1.4.4.0");
 }
 
-static void test_last_attempts_share_a_batch_and_block_nothing(void **state)
+TEST(test_last_attempts_share_a_batch_and_block_nothing)
 {
-    (void)state;
     publish("abc");
     CREATE(DURABLE ",'max_deliver':2");
     assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 408");
@@ -36,9 +35,8 @@ static void test_last_attempts_share_a_batch_and_block_nothing(void **state)
     assert_pull(ALL, "e:1.5.7.0 408");
 }
 
-static void test_acknowledgements_settle_at_another_node(void **state)
+TEST(test_acknowledgements_settle_at_another_node)
 {
-    (void)state;
     publish("abcde");
     CREATE(DURABLE ",'ack_wait':4" SECONDS ",'max_ack_pending':4");
     assert_pull("{'batch':9,'expires':100000000}", "a:1.1.1.4 b:1.2.2.3 c:1.3.3.2 d:1.4.4.1 408");
@@ -58,26 +56,23 @@ static void test_acknowledgements_settle_at_another_node(void **state)
     assert_true(number(NULL, "num_ack_pending") == 2 && number(NULL, "num_redelivered") == 1);
 }
 
-static void test_backoff_sets_the_wait_of_each_delivery(void **state)
+TEST(test_backoff_sets_the_wait_of_each_delivery)
 {
-    (void)state;
     publish("a");
     CREATE(DURABLE ",'max_deliver':3,'backoff':[1" SECONDS ",3" SECONDS "]");
     assert_pull("{'batch':9,'expires':3" SECONDS "}", "a:1.1.1.0 a:2.1.2.0 408");
     assert_pull("{'batch':9,'expires':6" SECONDS "}", "a:3.1.3.0 408");
 }
 
-static void test_backoff_may_exceed_the_limit_on_leases(void **state)
+TEST(test_backoff_may_exceed_the_limit_on_leases)
 {
-    (void)state;
     publish("a");
     CREATE(DURABLE ",'max_deliver':3,'backoff':[1" SECONDS ",200000" SECONDS "]");
     assert_pull("{'batch':9,'expires':3" SECONDS "}", "a:1.1.1.0 a:2.1.2.0 408");
 }
 
-static void test_redeliveries_follow_the_order_of_their_naks(void **state)
+TEST(test_redeliveries_follow_the_order_of_their_naks)
 {
-    (void)state;
     publish("ab");
     CREATE(DURABLE);
     assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
@@ -85,9 +80,8 @@ static void test_redeliveries_follow_the_order_of_their_naks(void **state)
     assert_pull(ALL, "b:2.2.3.0 a:2.1.4.0 408");
 }
 
-static void test_ack_floor_goes_by_first_deliveries(void **state)
+TEST(test_ack_floor_goes_by_first_deliveries)
 {
-    (void)state;
     publish("abc");
     CREATE(DURABLE);
     assert_pull(ALL, "a:1.1.1.2 b:1.2.2.1 c:1.3.3.0 408");
@@ -98,9 +92,8 @@ static void test_ack_floor_goes_by_first_deliveries(void **state)
     assert_int_equal(number("ack_floor", "consumer_seq"), 1);
 }
 
-static void test_pull_reports_its_unused_credit(void **state)
+TEST(test_pull_reports_its_unused_credit)
 {
-    (void)state;
     publish("abc");
     CREATE(DURABLE ",'max_batch':9");
     assert_pull("10", "409");
@@ -117,9 +110,8 @@ static void test_pull_reports_its_unused_credit(void **state)
     assert_headers("Nats-Pending-Messages: 4\r\n");
 }
 
-static void test_pull_without_subscriber_takes_no_message(void **state)
+TEST(test_pull_without_subscriber_takes_no_message)
 {
-    (void)state;
     CREATE(DURABLE ",'max_waiting':1");
     nats_client_send(&puller, "SUB gone gone\r\n");
     send_pull("gone", "5");
@@ -134,9 +126,8 @@ static void test_pull_without_subscriber_takes_no_message(void **state)
     assert_pull(ALL, "a:1.1.1.0 408");
 }
 
-static void test_deleted_consumer_rejects_acknowledgements(void **state)
+TEST(test_deleted_consumer_rejects_acknowledgements)
 {
-    (void)state;
     char old[NATS_CLIENT_LINE_SIZE];
     publish("a");
     CREATE(DURABLE);
@@ -155,9 +146,8 @@ static void test_deleted_consumer_rejects_acknowledgements(void **state)
                      1);
 }
 
-static void test_deliver_policy_selects_the_first_message(void **state)
+TEST(test_deliver_policy_selects_the_first_message)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"'by_start_sequence','opt_start_seq':5", "x:1.4.1.1"},
         {"'by_start_sequence','opt_start_seq':2", "a:1.2.1.5"},
@@ -196,9 +186,8 @@ static void assert_time(const char *object, const char *name, uint64_t time_ns)
 }
 
 /* The burst has batches whose times span several milliseconds. */
-static void test_message_has_one_time_from_which_a_reader_resumes(void **state)
+TEST(test_message_has_one_time_from_which_a_reader_resumes)
 {
-    (void)state;
     enum { COUNT = 2500 };
     static uint64_t times_ns[COUNT];
     const char *config =
@@ -239,9 +228,8 @@ static void test_message_has_one_time_from_which_a_reader_resumes(void **state)
     }
 }
 
-static void test_ephemeral_consumer_lives_while_a_pull_waits(void **state)
+TEST(test_ephemeral_consumer_lives_while_a_pull_waits)
 {
-    (void)state;
     publish("a");
     CREATE("'ack_policy':'none','ack_wait':1" SECONDS);
     assert_pull("{'batch':9,'expires':8" SECONDS "}", "a:1.1.1.0 408");
@@ -251,9 +239,8 @@ static void test_ephemeral_consumer_lives_while_a_pull_waits(void **state)
     assert_int_equal(call("INFO"), 10014);
 }
 
-static void test_invalid_configuration_gets_the_error_of_nats(void **state)
+TEST(test_invalid_configuration_gets_the_error_of_nats)
 {
-    (void)state;
     static const struct {
         const char *config;
         int64_t error;
@@ -287,9 +274,8 @@ static void test_invalid_configuration_gets_the_error_of_nats(void **state)
     assert_true(number("config", "num_replicas") == 1 && number("config", "ack_wait") == 86400000000001);
 }
 
-static void test_delayed_nak_keeps_its_place_under_max_ack_pending(void **state)
+TEST(test_delayed_nak_keeps_its_place_under_max_ack_pending)
 {
-    (void)state;
     publish("ab");
     CREATE(DURABLE ",'max_ack_pending':1");
     send_pull("in", "");
@@ -302,9 +288,8 @@ static void test_delayed_nak_keeps_its_place_under_max_ack_pending(void **state)
     assert_string_equal(receive(9), "b:1.2.3.0 408");
 }
 
-static void test_ack_policy_all_settles_the_earlier_messages(void **state)
+TEST(test_ack_policy_all_settles_the_earlier_messages)
 {
-    (void)state;
     publish("axaaxx");
     CREATE("'durable_name':'c','ack_policy':'all','filter_subject':'*.a','headers_only':true");
     send_pull("in", "3");
@@ -316,9 +301,8 @@ static void test_ack_policy_all_settles_the_earlier_messages(void **state)
     assert_true(number("ack_floor", "stream_seq") == 3 && number("ack_floor", "consumer_seq") == 2);
 }
 
-static void test_changed_filter_applies_from_the_last_delivery_on(void **state)
+TEST(test_changed_filter_applies_from_the_last_delivery_on)
 {
-    (void)state;
     publish("babb");
     CREATE(DURABLE ",'filter_subject':'*.a'");
     send_pull("in", "");
@@ -328,9 +312,8 @@ static void test_changed_filter_applies_from_the_last_delivery_on(void **state)
     assert_pull(ALL, "b:1.3.2.1 b:1.4.3.0 408");
 }
 
-static void test_changed_filter_ignores_an_empty_pull_without_wait(void **state)
+TEST(test_changed_filter_ignores_an_empty_pull_without_wait)
 {
-    (void)state;
     publish("b");
     CREATE(DURABLE ",'filter_subject':'*.a'");
     assert_pull("{'no_wait':true}", "404");
@@ -338,9 +321,8 @@ static void test_changed_filter_ignores_an_empty_pull_without_wait(void **state)
     assert_pull(ALL, "b:1.1.1.0 408");
 }
 
-static void test_lowered_max_ack_pending_allows_redeliveries(void **state)
+TEST(test_lowered_max_ack_pending_allows_redeliveries)
 {
-    (void)state;
     publish("abc");
     CREATE(DURABLE);
     send_pull("in", "2");
@@ -351,9 +333,8 @@ static void test_lowered_max_ack_pending_allows_redeliveries(void **state)
     assert_string_equal(receive(1), "b:2.2.3.1");
 }
 
-static void test_last_per_subject_starts_with_each_subject_once(void **state)
+TEST(test_last_per_subject_starts_with_each_subject_once)
 {
-    (void)state;
     publish("abacbx");
     assert_int_equal(configure("", "'deliver_policy':'last_per_subject'"), 10094);
     CREATE(DURABLE ",'deliver_policy':'last_per_subject','filter_subjects':['*.a','*.b','*.c']");
@@ -374,9 +355,8 @@ static int64_t create_two(const char *config, int64_t *other)
     return own;
 }
 
-static void test_work_queue_accepts_one_of_two_conflicting_consumers(void **state)
+TEST(test_work_queue_accepts_one_of_two_conflicting_consumers)
 {
-    (void)state;
     int64_t other, own;
     strcat(stream, "w");
     assert_int_equal(request(text("$JS.API.STREAM.CREATE.%s", stream),
@@ -397,9 +377,8 @@ static void test_work_queue_accepts_one_of_two_conflicting_consumers(void **stat
     assert_int_equal(own + other, 10026);
 }
 
-static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
+TEST(test_latest_before_beyond_the_end_skips_no_new_message)
 {
-    (void)state;
     const struct queue_setting settings[] = {
         {"topic", stream}, {"start", "earliest"}, {"latest-before", "100"}};
     const struct queue_setting policy = {"nats.ack_policy", "\"all\""};
@@ -418,9 +397,8 @@ static void test_latest_before_beyond_the_end_skips_no_new_message(void **state)
     assert_pull(ALL, "b:1.3.2.0 408");
 }
 
-static void test_queue_settings_survive_an_update_that_omits_them(void **state)
+TEST(test_queue_settings_survive_an_update_that_omits_them)
 {
-    (void)state;
     static const struct queue_setting changes[] = {
         {"max-attempts", "2"}, {"dead-letter", "queue"}, {"backoff-min", "2s"}};
     struct session session;
@@ -442,9 +420,8 @@ static void test_queue_settings_survive_an_update_that_omits_them(void **state)
     assert_non_null(metadata_queue(view_metadata(session.service), VHOST_DEFAULT, text("%s:c.dead", stream)));
 }
 
-static void test_waiting_pull_follows_a_late_nak_of_another_connection(void **state)
+TEST(test_waiting_pull_follows_a_late_nak_of_another_connection)
 {
-    (void)state;
     publish("ab");
     CREATE(DURABLE ",'max_deliver':2,'ack_wait':60" SECONDS);
     assert_pull(ALL, "a:1.1.1.1 b:1.2.2.0 408");
@@ -460,9 +437,8 @@ static void test_waiting_pull_follows_a_late_nak_of_another_connection(void **st
     assert_in_range(now_ms() - start_ms, 0, 500);
 }
 
-static void test_original_replay_keeps_the_gaps_until_it_has_caught_up(void **state)
+TEST(test_original_replay_keeps_the_gaps_until_it_has_caught_up)
 {
-    (void)state;
     publish("a");
     pass_seconds(2);
     publish("xb");
@@ -487,9 +463,8 @@ static void test_original_replay_keeps_the_gaps_until_it_has_caught_up(void **st
     assert_in_range(now_ms() - start_ms, 2950, 3300);
 }
 
-static void test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic(void **state)
+TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic)
 {
-    (void)state;
     enum { GROUP = 128 };
     assert_int_equal(limit_spec(LIMIT_TOPIC_QUEUES)->value, TOPIC_QUEUES_MAX);
     static struct definition_req reqs[GROUP];
@@ -523,7 +498,7 @@ static uint64_t disk_read_bytes(void)
            sim_disk_read_bytes(cluster.hosts[2]);
 }
 
-static void test_filtered_consumer_reads_only_its_subject(void **state)
+TEST(test_filtered_consumer_reads_only_its_subject)
 {
     static char body[50000];
     memset(body, 'x', sizeof body - 1);
@@ -545,9 +520,8 @@ static void test_filtered_consumer_reads_only_its_subject(void **state)
 }
 
 /* A work queue removes the holes that a cursor passes, which the other subjects must not be taken for. */
-static void test_filtered_consumer_removes_no_other_subject(void **state)
+TEST(test_filtered_consumer_removes_no_other_subject)
 {
-    (void)state;
     assert_int_equal(call_stream("DELETE", "", ""), 0);
     assert_int_equal(
         call_stream("CREATE", "",
@@ -569,7 +543,7 @@ static uint32_t connect_to_followers(void **state)
     return leader_id;
 }
 
-static void test_late_nak_succeeds_during_an_election(void **state)
+TEST(test_late_nak_succeeds_during_an_election)
 {
     publish("a");
     CREATE(DURABLE);
@@ -586,7 +560,7 @@ static void test_late_nak_succeeds_during_an_election(void **state)
     assert_true(has_succeeded);
 }
 
-static void test_pull_and_acknowledgement_survive_an_election(void **state)
+TEST(test_pull_and_acknowledgement_survive_an_election)
 {
     publish("a");
     CREATE(DURABLE ",'filter_subject':'*.a'");
@@ -607,43 +581,10 @@ static void test_pull_and_acknowledgement_survive_an_election(void **state)
     assert_headers("409 Server Shutdown");
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_filtered_consumer_counts_down_to_zero),
-        TEST(test_concurrent_pulls_report_zero_pending_only_once),
-        TEST(test_last_attempts_share_a_batch_and_block_nothing),
-        TEST(test_acknowledgements_settle_at_another_node),
-        TEST(test_backoff_sets_the_wait_of_each_delivery),
-        TEST(test_backoff_may_exceed_the_limit_on_leases),
-        TEST(test_redeliveries_follow_the_order_of_their_naks),
-        TEST(test_ack_floor_goes_by_first_deliveries),
-        TEST(test_pull_reports_its_unused_credit),
-        TEST(test_pull_without_subscriber_takes_no_message),
-        TEST(test_deleted_consumer_rejects_acknowledgements),
-        TEST(test_deliver_policy_selects_the_first_message),
-        TEST(test_message_has_one_time_from_which_a_reader_resumes),
-        TEST(test_ephemeral_consumer_lives_while_a_pull_waits),
-        TEST(test_invalid_configuration_gets_the_error_of_nats),
-        TEST(test_delayed_nak_keeps_its_place_under_max_ack_pending),
-        TEST(test_ack_policy_all_settles_the_earlier_messages),
-        TEST(test_changed_filter_applies_from_the_last_delivery_on),
-        TEST(test_changed_filter_ignores_an_empty_pull_without_wait),
-        TEST(test_lowered_max_ack_pending_allows_redeliveries),
-        TEST(test_last_per_subject_starts_with_each_subject_once),
-        TEST(test_work_queue_accepts_one_of_two_conflicting_consumers),
-        TEST(test_latest_before_beyond_the_end_skips_no_new_message),
-        TEST(test_queue_settings_survive_an_update_that_omits_them),
-        TEST(test_waiting_pull_follows_a_late_nak_of_another_connection),
-        TEST(test_original_replay_keeps_the_gaps_until_it_has_caught_up),
-        TEST(test_stream_rejects_a_consumer_beyond_the_limit_of_a_topic),
-        TEST(test_filtered_consumer_reads_only_its_subject),
-        TEST(test_filtered_consumer_removes_no_other_subject),
-        TEST(test_late_nak_succeeds_during_an_election),
-        TEST(test_pull_and_acknowledgement_survive_an_election),
-    };
     local_nodes_open_simulated(&cluster, 1, 3, nats_enable);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     json_decref(response);
     local_nodes_close(&cluster);
     return failed;

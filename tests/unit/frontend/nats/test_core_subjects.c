@@ -5,11 +5,9 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, SUBSCRIBERS = 1024, CORES = 3 };
 
@@ -78,6 +76,8 @@ static int tear_down(void **state)
     return router_fixture_tear_down(state);
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void on_message(void *data, const struct subject_message *m)
 {
     struct subscriber *s = data;
@@ -137,10 +137,9 @@ static int add_rule(enum acl_permission permission, enum acl_operation operation
     return rv;
 }
 
-static void test_syntax(void **state)
+TEST_WITH(test_syntax, NULL, NULL)
 {
     static const char *const invalid[] = {"", ".", "a.", ".a", "a..b", "a b", "a\r", ">.a"};
-    (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
         assert_false(subject_pattern_is_valid(invalid[i]));
     assert_true(subject_pattern_is_valid("*.a.>") && subject_is_valid("a*.>b"));
@@ -151,9 +150,8 @@ static void test_syntax(void **state)
     assert_false(subject_patterns_overlap("a.*", "a.b.>") || subject_patterns_overlap("a.>", "ab.>"));
 }
 
-static void test_publish_sends_one_copy_to_each_interested_node(void **state)
+TEST(test_publish_sends_one_copy_to_each_interested_node)
 {
-    (void)state;
     struct subscriber *a = subscribe(&at[1], "a.*", NULL), *b = subscribe(&at[1], "a.*", NULL),
                       *c = subscribe(&at[1], "a.>", "g");
     subscribe(&at[2], "b", NULL);
@@ -171,9 +169,8 @@ static void test_publish_sends_one_copy_to_each_interested_node(void **state)
     assert_int_equal(publish(&at[0], "a.x"), ERR_NO_ROUTE);
 }
 
-static void test_delivery_may_end_subscriptions(void **state)
+TEST(test_delivery_may_end_subscriptions)
 {
-    (void)state;
     struct subscriber *a = subscribe(&at[0], "a", NULL), *b = subscribe(&at[0], "a", NULL),
                       *c = subscribe(&at[0], "*", "g");
     a->victim = b;
@@ -183,9 +180,8 @@ static void test_delivery_may_end_subscriptions(void **state)
     assert_true(a->received == 2 && b->received == 0 && c->received == 1);
 }
 
-static void test_group_is_fair_and_prefers_local_members(void **state)
+TEST(test_group_is_fair_and_prefers_local_members)
 {
-    (void)state;
     subscribe(&at[1], "*", "g");
     for (unsigned i = 0; i < 3; i++)
         subscribe(&at[2], "a", "g");
@@ -201,10 +197,9 @@ static void test_group_is_fair_and_prefers_local_members(void **state)
     assert_int_equal(metric(0, "flotilla_subject_forwarded_total"), 400);
 }
 
-static void test_group_is_even_among_the_cores_of_the_publishers_host(void **state)
+TEST_WITH(test_group_is_even_among_the_cores_of_the_publishers_host, set_up_cores, tear_down)
 {
     static const unsigned core_of_member[] = {0, 1, 1, 2};
-    (void)state;
     for (unsigned i = 0; i < 4; i++)
         subscribe(&at_core[0][core_of_member[i]], "a", "g");
     struct subscriber *remote = subscribe(&at_core[1][1], "a", "g");
@@ -227,9 +222,8 @@ static void publish_burst(unsigned count)
                          0);
 }
 
-static void test_group_message_whose_member_has_left_reaches_another_once(void **state)
+TEST_WITH(test_group_message_whose_member_has_left_reaches_another_once, set_up_cores, tear_down)
 {
-    (void)state;
     struct subscriber *first = subscribe(&at_core[0][1], "a", "g"),
                       *second = subscribe(&at_core[0][2], "a", "g"),
                       *last = subscribe(&at_core[1][0], "a", "g");
@@ -259,9 +253,8 @@ static void test_group_message_whose_member_has_left_reaches_another_once(void *
     assert_int_equal(own->received, 3);
 }
 
-static void test_group_message_without_any_member_is_counted(void **state)
+TEST_WITH(test_group_message_without_any_member_is_counted, set_up_cores, tear_down)
 {
-    (void)state;
     struct subscriber *only = subscribe(&at_core[1][0], "a", "g");
     publish_burst(3);
     unsubscribe(only);
@@ -282,10 +275,9 @@ static bool meets_lag(struct visitor *v, const char *subject)
     return subject_take_lag(v->session.service);
 }
 
-static void test_lagging_subscriber_slows_the_publishers_of_its_host(void **state)
+TEST_WITH(test_lagging_subscriber_slows_the_publishers_of_its_host, set_up_cores, tear_down)
 {
     struct visitor *sibling = &at_core[0][0], *remote = &at_core[1][0];
-    (void)state;
     assert_int_equal(TRY(&at_core[0][1], "a", .is_lagging = is_lagging), 0);
     assert_int_equal(TRY(&at_core[0][1], "b", .is_lagging = is_lagging), 0);
     assert_int_equal(TRY(&at_core[0][1], "c", "g", .is_lagging = is_lagging), 0);
@@ -305,9 +297,8 @@ static void test_lagging_subscriber_slows_the_publishers_of_its_host(void **stat
     assert_false(meets_lag(sibling, "d"));
 }
 
-static void test_interest_follows_reachability_and_restarts(void **state)
+TEST(test_interest_follows_reachability_and_restarts)
 {
-    (void)state;
     struct subscriber *a = subscribe(&at[1], "a", NULL), *b = subscribe(&at[1], "b", NULL);
     sim_host_isolate(f.cluster.hosts[1]);
     run(4000);
@@ -325,11 +316,10 @@ static void test_interest_follows_reachability_and_restarts(void **state)
     assert_int_equal(a->received, 2);
 }
 
-static void test_wait_for_interest_waits_once_for_a_frozen_node(void **state)
+TEST(test_wait_for_interest_waits_once_for_a_frozen_node)
 {
     struct subject_wait wait = {.cb = on_wait_ended};
     struct service *s = at[0].session.service;
-    (void)state;
     assert_false(subject_wait_for_interest(s, &wait));
     sim_host_freeze(f.cluster.hosts[2]);
     TRY(&at[0], "a");
@@ -362,10 +352,9 @@ static unsigned fill_link(struct subject_wait *wait)
     return count;
 }
 
-static void test_congested_link_pauses_its_publishers_until_it_stalls(void **state)
+TEST(test_congested_link_pauses_its_publishers_until_it_stalls)
 {
     struct subject_wait wait = {.cb = on_wait_ended}, other = wait;
-    (void)state;
     struct subscriber *a = subscribe(&at[1], "a", NULL);
     subscribe(&at[2], "b", NULL);
     unsigned count = fill_link(&wait);
@@ -388,10 +377,9 @@ static void test_congested_link_pauses_its_publishers_until_it_stalls(void **sta
     assert_int_equal(publish(&at[0], "a"), ERR_NO_ROUTE);
 }
 
-static void test_subscribe_beyond_the_memory_limit_is_rejected(void **state)
+TEST(test_subscribe_beyond_the_memory_limit_is_rejected)
 {
     char pattern[SUBJECT_MAX + 1];
-    (void)state;
     do {
         char *end = pattern + sprintf(pattern, "%04u", subscriber_count);
         while (end < pattern + SUBJECT_MAX)
@@ -404,9 +392,8 @@ static void test_subscribe_beyond_the_memory_limit_is_rejected(void **state)
     local_nodes_kill_node(&f.cluster, 2);
 }
 
-static void test_wildcard_gets_only_readable_subjects(void **state)
+TEST(test_wildcard_gets_only_readable_subjects)
 {
-    (void)state;
     assert_int_equal(TRY(&alice, ">"), ERR_SUBJECT_DENIED);
     assert_int_equal(add_rule(ACL_DENY, ACL_READ, "a.>"), ERR_INVALID_ARGUMENT);
     assert_int_equal(add_rule(ACL_ALLOW, ACL_READ, "a."), 0);
@@ -423,9 +410,8 @@ static void test_wildcard_gets_only_readable_subjects(void **state)
     assert_true(all->received == 1 && member->received == 1 && worker->received == 20);
 }
 
-static void test_inbox_stays_reserved_while_its_owner_reconnects(void **state)
+TEST(test_inbox_stays_reserved_while_its_owner_reconnects)
 {
-    (void)state;
     struct visitor bob, moved_bob;
     visitor_init(&bob, &f.cluster, 0, "bob");
     visitor_init(&moved_bob, &f.cluster, 1, "bob");
@@ -445,9 +431,8 @@ static void test_inbox_stays_reserved_while_its_owner_reconnects(void **state)
     assert_int_equal(TRY(&alice, "_INBOX.bob.>"), 0);
 }
 
-static void test_inbox_needs_no_rule_and_is_private(void **state)
+TEST(test_inbox_needs_no_rule_and_is_private)
 {
-    (void)state;
     struct subscriber *own = subscribe(&alice, "_INBOX.one.*", NULL),
                       *other = subscribe(&at[0], "_INBOX.two.*", NULL);
     publish(&at[0], "_INBOX.one.1");
@@ -463,12 +448,11 @@ static void test_inbox_needs_no_rule_and_is_private(void **state)
     assert_int_equal(publish(&alice, "_INBOX.two.1"), ERR_SUBJECT_DENIED);
 }
 
-static void test_user_has_a_limited_number_of_overlapping_subscriptions(void **state)
+TEST(test_user_has_a_limited_number_of_overlapping_subscriptions)
 {
     enum { SUBJECT_OVERLAPS_MAX = 32768 };
     static struct subject_subscription *repeated[SUBJECT_OVERLAPS_MAX + 1];
     const struct subject_subscription_options options = {.pattern = "a.*"};
-    (void)state;
     for (unsigned i = 0; i <= SUBJECT_OVERLAPS_MAX; i++)
         assert_int_equal(subject_subscribe(&at[0].session, &options, &repeated[i]), 0);
     assert_int_equal(TRY(&at[0], "a.*"), ERR_TOO_LARGE);
@@ -478,30 +462,4 @@ static void test_user_has_a_limited_number_of_overlapping_subscriptions(void **s
     for (unsigned i = 0; i <= SUBJECT_OVERLAPS_MAX; i++)
         subject_unsubscribe(repeated[i]);
     assert_int_equal(TRY(&at[0], "*.*.>"), 0);
-}
-
-#define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-#define CORES_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_cores, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_syntax),
-        TEST(test_publish_sends_one_copy_to_each_interested_node),
-        TEST(test_delivery_may_end_subscriptions),
-        TEST(test_group_is_fair_and_prefers_local_members),
-        CORES_TEST(test_group_is_even_among_the_cores_of_the_publishers_host),
-        CORES_TEST(test_group_message_whose_member_has_left_reaches_another_once),
-        CORES_TEST(test_group_message_without_any_member_is_counted),
-        CORES_TEST(test_lagging_subscriber_slows_the_publishers_of_its_host),
-        TEST(test_interest_follows_reachability_and_restarts),
-        TEST(test_wait_for_interest_waits_once_for_a_frozen_node),
-        TEST(test_congested_link_pauses_its_publishers_until_it_stalls),
-        TEST(test_subscribe_beyond_the_memory_limit_is_rejected),
-        TEST(test_wildcard_gets_only_readable_subjects),
-        TEST(test_inbox_stays_reserved_while_its_owner_reconnects),
-        TEST(test_inbox_needs_no_rule_and_is_private),
-        TEST(test_user_has_a_limited_number_of_overlapping_subscriptions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,33 +4,31 @@
 #include "tests/unit/support/protocols/nats_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include "tests/unit/support/secure_config.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define VIOLATION "-ERR 'Authorization Violation"
 
 static struct access_node node;
 static struct nats_client client, *const c = &client;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     secure_config_init("nats");
     client = (struct nats_client){0};
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     nats_client_close(c);
     secure_config_close();
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Connects again, with one string among the options, and returns the response to the handshake. */
 static const char *log_in(unsigned listener, const char *user, const char *option, const char *value)
@@ -55,9 +53,8 @@ static void assert_principal(const char *principal)
     assert_string_equal(nats_client_receive(c), "-ERR 'Permissions Violation for Subscription to \"other\"'");
 }
 
-static void test_password_is_checked_after_plain_info_and_tls(void **state)
+TEST(test_password_is_checked_after_plain_info_and_tls)
 {
-    (void)state;
     access_node_open(&node, 0, secure);
     assert_string_equal(log_in(PLAINTEXT_LISTENER, "alice", "pass", test_password("alice")),
                         VIOLATION ": a password requires TLS'");
@@ -71,9 +68,8 @@ static void test_password_is_checked_after_plain_info_and_tls(void **state)
     assert_non_null(strstr(c->info, "\"connect_urls\":[]"));
 }
 
-static void test_token_logs_in_unless_expired(void **state)
+TEST(test_token_logs_in_unless_expired)
 {
-    (void)state;
     access_node_open(&node, 0, secure_with_issuer);
     assert_string_equal(log_in(TLS_LISTENER, "", "auth_token", secure_token(node.cluster.env, "alice", -600)),
                         VIOLATION "'");
@@ -82,20 +78,9 @@ static void test_token_logs_in_unless_expired(void **state)
     assert_principal("User:alice");
 }
 
-static void test_certificate_logs_in_without_credentials(void **state)
+TEST(test_certificate_logs_in_without_credentials)
 {
-    (void)state;
     access_node_open(&node, 0, secure_with_client_ca);
     assert_string_equal(log_in(TLS_LISTENER, "", "pass", ""), "PONG");
     assert_principal("User:CN=alice");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_password_is_checked_after_plain_info_and_tls, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_token_logs_in_unless_expired, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_certificate_logs_in_without_credentials, set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,10 +7,9 @@
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MS      "000000"
 #define ACKED   "'durable_name':'c','ack_policy':'explicit','deliver_subject':'d'"
@@ -127,9 +126,8 @@ static unsigned leader_index(void)
     return view_live_leader(s, metadata_topic(view_metadata(s), stream)->partitions) - 1;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     static unsigned count;
     snprintf(stream, sizeof stream, "s%u", count++);
     nats_client_open(&api, &cluster, count % NODES, NULL);
@@ -139,9 +137,8 @@ static int set_up(void **state)
                         text("{'name':'%s','subjects':['%s.*'],'num_replicas':3}", stream, stream));
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     assert_int_equal(request(text("$JS.API.STREAM.DELETE.%s", stream), ""), 0);
     pass_ms(100);
     assert_true(sum_of("flotilla_jetstream_push_consumers") == 0 && sum_of("flotilla_queue_receivers") == 0);
@@ -151,9 +148,10 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_delivery_waits_for_a_subscriber_of_exactly_its_subject(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_delivery_waits_for_a_subscriber_of_exactly_its_subject)
 {
-    (void)state;
     publish("ab");
     CREATE(ACKED);
     subscribe(first, "* 1");
@@ -170,9 +168,8 @@ static void test_delivery_waits_for_a_subscriber_of_exactly_its_subject(void **s
     assert_true(js_boolean(response, "push_bound"));
 }
 
-static void test_subscribers_on_all_nodes_get_each_message_once(void **state)
+TEST(test_subscribers_on_all_nodes_get_each_message_once)
 {
-    (void)state;
     CREATE(UNACKED);
     for (unsigned i = NODES; i-- > 0;)
         subscribe(&subscribers[i], "d 1");
@@ -186,9 +183,8 @@ static void test_subscribers_on_all_nodes_get_each_message_once(void **state)
     assert_true(sum_of("flotilla_jetstream_push_consumers") == 1);
 }
 
-static void test_group_is_spread_over_the_nodes(void **state)
+TEST(test_group_is_spread_over_the_nodes)
 {
-    (void)state;
     CREATE(ACKED ",'deliver_group':'g'");
     for (unsigned i = 0; i < NODES; i++)
         subscribe(&subscribers[i], "d g 1");
@@ -204,9 +200,8 @@ static void test_group_is_spread_over_the_nodes(void **state)
     assert_int_equal(total, 90);
 }
 
-static void test_leaving_subscriber_uses_no_attempt_of_unsent_messages(void **state)
+TEST(test_leaving_subscriber_uses_no_attempt_of_unsent_messages)
 {
-    (void)state;
     publish("abcd");
     CREATE(ACKED ",'max_deliver':1");
     subscribe(first, "d 1\r\nUNSUB 1 2");
@@ -215,9 +210,8 @@ static void test_leaving_subscriber_uses_no_attempt_of_unsent_messages(void **st
     assert_string_equal(receive(last, 2), "c:1.3.3 d:1.4.4");
 }
 
-static void test_last_attempts_arrive_together_after_a_subscriber_has_left(void **state)
+TEST(test_last_attempts_arrive_together_after_a_subscriber_has_left)
 {
-    (void)state;
     publish("ab");
     CREATE(ACKED ",'max_deliver':2,'ack_wait':1000" MS);
     subscribe(first, "d 1\r\nUNSUB 1 2");
@@ -228,9 +222,8 @@ static void test_last_attempts_arrive_together_after_a_subscriber_has_left(void 
     assert_int_equal(count_arrived(last), 2);
 }
 
-static void test_members_that_do_not_read_pause_the_consumer(void **state)
+TEST(test_members_that_do_not_read_pause_the_consumer)
 {
-    (void)state;
     enum { COUNT = 300 };
     CREATE(UNACKED ",'deliver_group':'g'");
     struct nats_client *members[] = {first, last};
@@ -252,9 +245,8 @@ static void test_members_that_do_not_read_pause_the_consumer(void **state)
     assert_int_equal(total, COUNT);
 }
 
-static void test_heartbeat_has_the_last_sequences_at_any_node(void **state)
+TEST(test_heartbeat_has_the_last_sequences_at_any_node)
 {
-    (void)state;
     publish("xab");
     CREATE(UNACKED ",'idle_heartbeat':200" MS ",'filter_subjects':['*.a','*.b']");
     subscribe(first, "d 1\r\nUNSUB 1 2");
@@ -266,9 +258,8 @@ static void test_heartbeat_has_the_last_sequences_at_any_node(void **state)
         last->headers, "NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: 2\r\nNats-Last-Stream: 3\r\n\r\n");
 }
 
-static void test_flow_control_stalls_until_a_response_at_any_node(void **state)
+TEST(test_flow_control_stalls_until_a_response_at_any_node)
 {
-    (void)state;
     publish_large(30);
     subscribe(first, "d 1");
     CREATE(UNACKED ",'idle_heartbeat':200" MS ",'flow_control':true");
@@ -285,9 +276,8 @@ static void test_flow_control_stalls_until_a_response_at_any_node(void **state)
     assert_int_equal(count_arrived(first), 9);
 }
 
-static void test_rate_limit_follows_its_burst(void **state)
+TEST(test_rate_limit_follows_its_burst)
 {
-    (void)state;
     publish_large(40);
     CREATE(UNACKED ",'rate_limit_bps':8000000");
     uint64_t start_ms = env_now_ms(first->wire.env);
@@ -296,9 +286,8 @@ static void test_rate_limit_follows_its_burst(void **state)
     assert_in_range(env_now_ms(first->wire.env) - start_ms, 2700, 3200);
 }
 
-static void test_ephemeral_consumer_lives_while_it_has_a_subscriber(void **state)
+TEST(test_ephemeral_consumer_lives_while_it_has_a_subscriber)
 {
-    (void)state;
     subscribe(last, "d 1");
     CREATE(UNACKED ",'inactive_threshold':1000" MS);
     pass_ms(40000);
@@ -310,9 +299,8 @@ static void test_ephemeral_consumer_lives_while_it_has_a_subscriber(void **state
     assert_int_equal(describe(), 10014);
 }
 
-static void test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node(void **state)
+TEST(test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node)
 {
-    (void)state;
     subscribe(last, "d 1");
     CREATE(UNACKED);
     pass_ms(1000);
@@ -324,9 +312,8 @@ static void test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node(vo
     assert_string_equal(nats_client_message(last), "a");
 }
 
-static void test_deletion_is_reported_to_subscribers_without_heartbeats(void **state)
+TEST(test_deletion_is_reported_to_subscribers_without_heartbeats)
 {
-    (void)state;
     subscribe(first, "d 1");
     subscribe(last, "d 1");
     subscribe(&subscribers[1], "e 1");
@@ -340,9 +327,8 @@ static void test_deletion_is_reported_to_subscribers_without_heartbeats(void **s
         nats_client_flush(&subscribers[i]);
 }
 
-static void test_deliver_subject_changes_only_without_subscribers(void **state)
+TEST(test_deliver_subject_changes_only_without_subscribers)
 {
-    (void)state;
     const char *changed = "'durable_name':'c','ack_policy':'explicit','deliver_subject':'e'";
     publish("ab");
     CREATE(ACKED);
@@ -359,9 +345,8 @@ static void test_deliver_subject_changes_only_without_subscribers(void **state)
     assert_non_null(strstr(api.headers, "409 Consumer is push based"));
 }
 
-static void test_captured_or_reserved_deliver_subject_is_rejected(void **state)
+TEST(test_captured_or_reserved_deliver_subject_is_rejected)
 {
-    (void)state;
     assert_int_equal(request("$JS.API.STREAM.CREATE.other", text("{'name':'other'}")), 0);
     assert_int_equal(configure(text("'deliver_subject':'%s.d'", stream)), 10081);
     assert_int_equal(configure("'deliver_subject':'other'"), 10112);
@@ -369,9 +354,8 @@ static void test_captured_or_reserved_deliver_subject_is_rejected(void **state)
     assert_int_equal(configure("'deliver_subject':'d.*'"), 10079);
 }
 
-static void test_stream_has_more_watchers_than_a_page(void **state)
+TEST(test_stream_has_more_watchers_than_a_page)
 {
-    (void)state;
     enum { COUNT = 300 };
     subscribe(last, "d 1");
     for (unsigned i = 0; i < COUNT; i++)
@@ -385,9 +369,8 @@ static void test_stream_has_more_watchers_than_a_page(void **state)
     assert_int_equal(js_integer(response, "total"), 0);
 }
 
-static void test_sequences_continue_through_an_election(void **state)
+TEST(test_sequences_continue_through_an_election)
 {
-    (void)state;
     unsigned leader = leader_index();
     struct nats_client *c = &subscribers[(leader + 1) % NODES];
     nats_client_close(&api);
@@ -408,30 +391,10 @@ static void test_sequences_continue_through_an_election(void **state)
     nats_client_open(&subscribers[leader], &cluster, leader, NULL);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_delivery_waits_for_a_subscriber_of_exactly_its_subject),
-        TEST(test_subscribers_on_all_nodes_get_each_message_once),
-        TEST(test_group_is_spread_over_the_nodes),
-        TEST(test_leaving_subscriber_uses_no_attempt_of_unsent_messages),
-        TEST(test_last_attempts_arrive_together_after_a_subscriber_has_left),
-        TEST(test_members_that_do_not_read_pause_the_consumer),
-        TEST(test_heartbeat_has_the_last_sequences_at_any_node),
-        TEST(test_flow_control_stalls_until_a_response_at_any_node),
-        TEST(test_rate_limit_follows_its_burst),
-        TEST(test_ephemeral_consumer_lives_while_it_has_a_subscriber),
-        TEST(test_ephemeral_consumer_outlives_a_freeze_of_its_subscribers_node),
-        TEST(test_deletion_is_reported_to_subscribers_without_heartbeats),
-        TEST(test_deliver_subject_changes_only_without_subscribers),
-        TEST(test_captured_or_reserved_deliver_subject_is_rejected),
-        TEST(test_stream_has_more_watchers_than_a_page),
-        TEST(test_sequences_continue_through_an_election),
-    };
     local_nodes_open_simulated(&cluster, 1, NODES, nats_enable);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     json_decref(response);
     local_nodes_close(&cluster);
     return failed;

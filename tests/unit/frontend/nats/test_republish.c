@@ -4,12 +4,11 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define EXPECT(text, part) expect_at(text, part, __LINE__)
 #define OK                 "{\"config\":"
@@ -52,18 +51,18 @@ static unsigned start(void)
     return leader;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     nats_client_close(&client);
     nats_client_close(&subscriber);
     access_node_close(&node);
     return 0;
 }
 
-static void test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST(test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored)
 {
-    (void)state;
     enum { BURST = 20 };
     unsigned leader = start(), received = 0;
     limit_override(local_nodes_env(cluster, leader), LIMIT_REPUBLISH_BYTES, 1);
@@ -78,9 +77,8 @@ static void test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored(
                      BURST - received);
 }
 
-static void test_matching_message_is_republished_with_its_position(void **state)
+TEST(test_matching_message_is_republished_with_its_position)
 {
-    (void)state;
     start();
     nats_client_request(&client, "s.a", "Color: red\r\n", "one");
     nats_client_request(&client, "s.a.b", NULL, "no match");
@@ -112,9 +110,8 @@ static void test_matching_message_is_republished_with_its_position(void **state)
     nats_client_flush(&subscriber);
 }
 
-static void test_no_stream_may_capture_a_destination(void **state)
+TEST(test_no_stream_may_capture_a_destination)
 {
-    (void)state;
     start();
     EXPECT(configure("CREATE", "T", "'subjects':['t.>'],'republish':{'src':'t.*','dest':'t.x.$1'}"), "cycle");
     EXPECT(configure("CREATE", "T", "'subjects':['t.>'],'republish':{'src':'t.*','dest':'s.$1'}"), "10052");
@@ -124,10 +121,9 @@ static void test_no_stream_may_capture_a_destination(void **state)
     EXPECT(configure("CREATE", "S", COPY), OK);
 }
 
-static void test_only_committed_messages_are_republished_and_none_twice(void **state)
+TEST(test_only_committed_messages_are_republished_and_none_twice)
 {
     enum { MESSAGES = 100 };
-    (void)state;
     unsigned leader = start();
     struct nats_client local = {0};
     nats_client_open(&local, cluster, leader, NULL);
@@ -156,7 +152,7 @@ static void test_only_committed_messages_are_republished_and_none_twice(void **s
     assert_string_equal(subscriber.body, "last");
 }
 
-static void test_republishing_needs_the_rights_to_read_and_to_write(void **state)
+TEST(test_republishing_needs_the_rights_to_read_and_to_write)
 {
     struct acl rules[] = {alice_may(ACL_READ, ACL_SUBJECT, "s."),
                           alice_may(ACL_WRITE, ACL_SUBJECT, "copy."),
@@ -164,7 +160,6 @@ static void test_republishing_needs_the_rights_to_read_and_to_write(void **state
                           alice_may(ACL_ALL, ACL_TOPIC, "S"),
                           alice_may(ACL_CREATE, ACL_TOPIC, "T"),
                           alice_may(ACL_DESCRIBE, ACL_TOPIC, "T")};
-    (void)state;
     rules[0].pattern = rules[1].pattern = ACL_PREFIXED;
     rules[2].permission = ACL_DENY;
     access_node_open(&node, unit_seed() | 1, nats_enable);
@@ -176,17 +171,4 @@ static void test_republishing_needs_the_rights_to_read_and_to_write(void **state
     EXPECT(configure("CREATE", "T", "'subjects':['s.b'],'republish':{'dest':'copy.a.>'}"), "403");
     EXPECT(configure("CREATE", "T", "'subjects':['s.b']"), OK);
     EXPECT(configure("CREATE", "S", "'subjects':['s.a'],'republish':{'dest':'copy.a.>'}"), OK);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_copy_dropped_at_the_limit_is_counted_and_its_message_is_stored,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_matching_message_is_republished_with_its_position, tear_down),
-        cmocka_unit_test_teardown(test_no_stream_may_capture_a_destination, tear_down),
-        cmocka_unit_test_teardown(test_only_committed_messages_are_republished_and_none_twice, tear_down),
-        cmocka_unit_test_teardown(test_republishing_needs_the_rights_to_read_and_to_write, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

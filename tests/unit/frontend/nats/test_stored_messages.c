@@ -3,14 +3,13 @@
 #include "node/frontend/nats/jetstream/streams/transform.h"
 #include "proto/queue/stream_record.h"
 #include "proto/reserved_headers.h"
-#include <setjmp.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define ONE_OMITTED "NATS/1.0\r\nflotilla-omitted-headers: 1\r\n\r\n"
 
-static void test_foreign_record_cannot_inject_headers(void **state)
+TEST(test_foreign_record_cannot_inject_headers)
 {
 #define HEADER(name, value)                                                                                  \
     {                                                                                                        \
@@ -27,7 +26,6 @@ static void test_foreign_record_cannot_inject_headers(void **state)
     const struct record record = {.headers = headers, .header_count = sizeof headers / sizeof *headers};
     const char expected[] = "NATS/1.0\r\nkept: \xc3\xa4\r\nflotilla-omitted-headers: 4\r\n\r\n";
     struct bytes buffer = {0};
-    (void)state;
     struct subject_message message = js_message_from_record(&record, "S", &buffer);
     assert_string_equal(message.subject, "S");
     assert_int_equal(message.headers_size, strlen(expected));
@@ -35,7 +33,7 @@ static void test_foreign_record_cannot_inject_headers(void **state)
     bytes_close(&buffer);
 }
 
-static void test_only_well_formed_headers_come_back_unchanged(void **state)
+TEST(test_only_well_formed_headers_come_back_unchanged)
 {
     static const struct {
         const char *text;
@@ -57,7 +55,6 @@ static void test_only_well_formed_headers_come_back_unchanged(void **state)
         {"x", 1, ""},
     };
     struct bytes headers = {0}, buffer = {0};
-    (void)state;
     for (size_t i = 0; i < sizeof blocks / sizeof *blocks; i++) {
         size_t size = strlen(blocks[i].text);
         const struct subject_message sent = {.subject = "s",
@@ -84,10 +81,9 @@ static size_t counted_header_bytes(const struct record *record)
     return counted.content_size - counted.subject_size;
 }
 
-static void test_no_header_hides_bytes_from_the_limit(void **state)
+TEST(test_no_header_hides_bytes_from_the_limit)
 {
     static const unsigned char large[100000];
-    (void)state;
     for (size_t i = 0; i < reserved_header_count; i++) {
         const char *name = reserved_headers[i].name;
         const struct record_header headers[] = {HEADER(HEADER_NATS_BLOCK, ""),
@@ -101,7 +97,7 @@ static void test_no_header_hides_bytes_from_the_limit(void **state)
     }
 }
 
-static void test_header_that_is_stored_three_times_counts_once(void **state)
+TEST(test_header_that_is_stored_three_times_counts_once)
 {
     static char text[61000];
     size_t size = (size_t)snprintf(text, sizeof text, "NATS/1.0\r\nNats-Msg-Id:%060000d\r\n\r\n", 1);
@@ -110,19 +106,17 @@ static void test_header_that_is_stored_three_times_counts_once(void **state)
     struct bytes headers = {0};
     struct js_incoming incoming;
     struct js_error error;
-    (void)state;
     assert_true(js_message_to_record(&sent, "S", &headers, &incoming, &error));
     assert_int_equal(incoming.record.header_count, 3);
     assert_int_equal(counted_header_bytes(&incoming.record), size);
     bytes_close(&headers);
 }
 
-static void test_added_headers_replace_stored_ones(void **state)
+TEST(test_added_headers_replace_stored_ones)
 {
     const char stored[] = "NATS/1.0\r\nNats-Sequence: 1\r\nnats-sequence: 2\r\nA:2\r\n\r\n";
     const char expected[] = "NATS/1.0\r\nA:2\r\nNats-Sequence: 9\r\n\r\n";
     struct bytes out = {0};
-    (void)state;
     js_message_extend_headers(
         &(struct subject_message){.data = (const unsigned char *)stored, .headers_size = strlen(stored)},
         "Nats-Sequence: 9\r\n", &out);
@@ -131,7 +125,7 @@ static void test_added_headers_replace_stored_ones(void **state)
     bytes_close(&out);
 }
 
-static void test_transform_maps_subjects_or_is_invalid(void **state)
+TEST(test_transform_maps_subjects_or_is_invalid)
 {
     static const char *const invalid[] = {"a.* b.*",
                                           "a.> b",
@@ -144,24 +138,10 @@ static void test_transform_maps_subjects_or_is_invalid(void **state)
                                           "a b..c",
                                           "a"};
     char out[SUBJECT_MAX + 1];
-    (void)state;
     assert_string_equal(js_transform_apply("a.*.*.> $2.{{ Wildcard (1) }}.>", "a.b.c.d.e", out), "c.b.d.e");
     assert_string_equal(js_transform_apply(" all.>", "a.b", out), "all.a.b");
     assert_string_equal(js_transform_apply("a.* b", "c.d", out), "c.d");
     assert_string_equal(js_transform_apply("*.* {{partition(1000, 1, 2)}}", "foo.bar", out), "720");
     for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
         assert_false(js_transform_is_valid(invalid[i]));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_foreign_record_cannot_inject_headers),
-        cmocka_unit_test(test_only_well_formed_headers_come_back_unchanged),
-        cmocka_unit_test(test_no_header_hides_bytes_from_the_limit),
-        cmocka_unit_test(test_header_that_is_stored_three_times_counts_once),
-        cmocka_unit_test(test_added_headers_replace_stored_ones),
-        cmocka_unit_test(test_transform_maps_subjects_or_is_invalid),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

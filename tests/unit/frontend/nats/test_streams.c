@@ -10,9 +10,8 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/nats_client.h"
-#include <setjmp.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define CREATE(name, fields) api("STREAM.CREATE." name, "{'name':'" name "'" fields "}")
 #define UPDATE(name, fields) api("STREAM.UPDATE." name, "{'name':'" name "'" fields "}")
@@ -58,14 +57,15 @@ static void start(unsigned nodes)
     nats_client_open(&b, cluster, nodes - 1, NULL);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     nats_client_close(&a);
     nats_client_close(&b);
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static void on_set(struct admin_req *req, int status)
 {
@@ -92,9 +92,8 @@ static int set(const char *topic, const char *name, const char *value, uint32_t 
 
 /* ---- definitions ---- */
 
-static void test_stream_is_created_updated_listed_and_deleted(void **state)
+TEST(test_stream_is_created_updated_listed_and_deleted)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['s.>'],'num_replicas':1,'metadata':{'a':'1','b':'2'}"),
            "'num_replicas':3");
@@ -120,10 +119,9 @@ static void test_stream_is_created_updated_listed_and_deleted(void **state)
     EXPECT(api("STREAM.INFO.S", ""), "10059");
 }
 
-static void test_bad_request_is_rejected_by_name(void **state)
+TEST(test_bad_request_is_rejected_by_name)
 {
     char nested[1024] = "";
-    (void)state;
     start(1);
     EXPECT(CREATE("S", ",'mirror':{'name':'T'}"), "mirror is not supported");
     EXPECT(CREATE("S", ",'allow_msg_ttl':true"), "allow_msg_ttl is not supported");
@@ -167,9 +165,8 @@ static int race(const char *first, const char *second, const char *subject)
     return successes;
 }
 
-static void test_concurrent_creations_agree(void **state)
+TEST(test_concurrent_creations_agree)
 {
-    (void)state;
     start(3);
     nats_client_send(&a, "SUB r r\r\n");
     nats_client_flush(&a);
@@ -204,17 +201,15 @@ static bool slow_node_has_update(const char *subject)
     return has_update;
 }
 
-static void test_change_of_subjects_waits_for_slow_node(void **state)
+TEST(test_change_of_subjects_waits_for_slow_node)
 {
-    (void)state;
     start(4);
     EXPECT(CREATE("S", ""), OK);
     assert_true(slow_node_has_update("x"));
 }
 
-static void test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream(void **state)
+TEST(test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['x']"), OK);
     EXPECT(publish("x", NULL), "'stream':'S'");
@@ -225,9 +220,8 @@ static void test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_ne
     EXPECT(publish("x", NULL), "'stream':'T'");
 }
 
-static void test_node_without_a_majority_serves_subscribers_and_fails_the_publish(void **state)
+TEST(test_node_without_a_majority_serves_subscribers_and_fails_the_publish)
 {
-    (void)state;
     start(3);
     sim_host_isolate(cluster->hosts[0]);
     sim_run_for(cluster->sim, 5 * NS_PER_S);
@@ -243,10 +237,9 @@ static void test_node_without_a_majority_serves_subscribers_and_fails_the_publis
     nats_client_flush(&a);
 }
 
-static void test_creation_does_not_override_the_retention_of_a_topic(void **state)
+TEST(test_creation_does_not_override_the_retention_of_a_topic)
 {
     uint8_t id[TOPIC_ID_SIZE];
-    (void)state;
     start(1);
     create_topic(&node.admin, "t", 1, 1, id);
     EXPECT(CREATE("t", ",'max_age':1000000000"), "retention.ms");
@@ -259,9 +252,8 @@ static void test_creation_does_not_override_the_retention_of_a_topic(void **stat
     EXPECT(UPDATE("t", ",'max_age':1000000000"), OK);
 }
 
-static void test_reply_subject_cannot_make_a_responder_call_jetstream(void **state)
+TEST(test_reply_subject_cannot_make_a_responder_call_jetstream)
 {
-    (void)state;
     start(1);
     nats_client_send(&a, "SUB service 1\r\n");
     nats_client_publish(&a, "service", "$JS.API.STREAM.DELETE.t", NULL, "");
@@ -271,10 +263,9 @@ static void test_reply_subject_cannot_make_a_responder_call_jetstream(void **sta
     nats_client_flush(&a);
 }
 
-static void test_topic_becomes_stream_and_keeps_one_partition(void **state)
+TEST(test_topic_becomes_stream_and_keeps_one_partition)
 {
     uint8_t id[TOPIC_ID_SIZE];
-    (void)state;
     start(1);
     create_topic(&node.admin, "wide", 2, 1, id);
     create_topic(&node.admin, "t", 1, 1, id);
@@ -296,9 +287,8 @@ static void test_topic_becomes_stream_and_keeps_one_partition(void **state)
     EXPECT(api("CONSUMER.CREATE.t", by_time), "'num_pending':3");
 }
 
-static void test_only_the_streams_own_limits_delete_messages(void **state)
+TEST(test_only_the_streams_own_limits_delete_messages)
 {
-    (void)state;
     start(1);
     assert_int_equal(set(NULL, "log.retention.ms", "1000", 0), 0);
     assert_int_equal(set(NULL, "log.retention.bytes", "0", 0), 0);
@@ -312,11 +302,10 @@ static void test_only_the_streams_own_limits_delete_messages(void **state)
     EXPECT(api("STREAM.INFO.aged", ""), "'messages':0");
 }
 
-static void test_capturing_needs_the_right_to_read_every_subject(void **state)
+TEST(test_capturing_needs_the_right_to_read_every_subject)
 {
     struct acl rules[] = {alice_may(ACL_ALL, ACL_TOPIC, "S"), alice_may(ACL_READ, ACL_SUBJECT, "a."),
                           alice_may(ACL_READ, ACL_SUBJECT, "a.b.secret")};
-    (void)state;
     rules[1].pattern = ACL_PREFIXED;
     rules[2].permission = ACL_DENY;
     access_node_open(&node, unit_seed() | 1, nats_enable);
@@ -333,9 +322,8 @@ static void test_capturing_needs_the_right_to_read_every_subject(void **state)
 
 /* ---- messages ---- */
 
-static void test_publish_follows_its_headers(void **state)
+TEST(test_publish_follows_its_headers)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'max_msg_size':60"), OK);
     EXPECT(publish("S", "Nats-Expected-Last-Sequence: 0\r\n"), "'seq':1}");
@@ -362,9 +350,8 @@ static void test_publish_follows_its_headers(void **state)
     EXPECT(api("STREAM.INFO.S", ""), "'last_seq':6");
 }
 
-static void test_messages_are_read_and_purged(void **state)
+TEST(test_messages_are_read_and_purged)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['s.*'],'allow_direct':true"), OK);
     for (int i = 0; i < 6; i++)
@@ -388,10 +375,9 @@ static void test_messages_are_read_and_purged(void **state)
     EXPECT(api("STREAM.MSG.GET.S", "{'seq':7}"), "'data':'ICAg");
 }
 
-static void test_update_follows_the_rules_of_nats(void **state)
+TEST(test_update_follows_the_rules_of_nats)
 {
 #define FIELDS ",'storage':'memory','max_consumers':2,'max_msgs_per_subject':1,'discard':'new'"
-    (void)state;
     start(1);
     EXPECT(CREATE("S", FIELDS ",'discard_new_per_subject':true"), "'discard_new_per_subject':true");
     EXPECT(CREATE("S", FIELDS ",'discard_new_per_subject':true"), "'storage':'memory'");
@@ -409,9 +395,8 @@ static void test_update_follows_the_rules_of_nats(void **state)
     EXPECT(UPDATE("S", FIELDS), "cannot cancel sealed");
 }
 
-static void test_subject_is_read_counted_and_removed_from_any_node(void **state)
+TEST(test_subject_is_read_counted_and_removed_from_any_node)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['s.>'],'allow_direct':true,'allow_rollup_hdrs':true,'compression':'s2'"),
            OK);
@@ -443,10 +428,9 @@ static void test_subject_is_read_counted_and_removed_from_any_node(void **state)
 }
 
 /* The leader stops at any stage of the request, which is then repeated. */
-static void test_removal_spares_later_messages_when_the_leader_stops(void **state)
+TEST(test_removal_spares_later_messages_when_the_leader_stops)
 {
     enum { STEP_NS = 100000, STEPS = 40 };
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ""), OK);
     unsigned leader = find_leader(&node.admin, "S", 0, 0) - 1;
@@ -464,10 +448,9 @@ static void test_removal_spares_later_messages_when_the_leader_stops(void **stat
     EXPECT(nats_client_request(c, "$JS.API.STREAM.INFO.S", NULL, ""), "'messages':2,");
 }
 
-static void test_long_subject_is_stored_and_transformed(void **state)
+TEST(test_long_subject_is_stored_and_transformed)
 {
     char subject[3000] = "s.", expected[sizeof subject + 16];
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['s.>'],'subject_transform':{'src':'s.*','dest':'t.{{wildcard(1)}}'}"),
            "'dest':'t.{{wildcard(1)}}'");
@@ -477,9 +460,8 @@ static void test_long_subject_is_stored_and_transformed(void **state)
     EXPECT(api("STREAM.MSG.GET.S", "{'last_by_subj':'t.*'}"), expected);
 }
 
-static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **state)
+TEST(test_wildcard_in_a_published_subject_is_an_ordinary_token)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ",'subjects':['s.>'],'allow_rollup_hdrs':true,'max_msgs_per_subject':1,"
                        "'subject_transform':{'src':'s.t.*','dest':'s.u.$1'}"),
@@ -509,9 +491,8 @@ static void test_wildcard_in_a_published_subject_is_an_ordinary_token(void **sta
     EXPECT(publish("s.*", "Nats-Rollup: all\r\n"), "'seq':7}");
 }
 
-static void test_requests_and_events_reach_subscribers_and_streams(void **state)
+TEST(test_requests_and_events_reach_subscribers_and_streams)
 {
-    (void)state;
     start(3);
     EXPECT(CREATE("E", ",'subjects':['$JS.EVENT.>']"), OK);
     EXPECT(publish("$JS.EVENT.x", NULL), "'seq':1}");
@@ -528,10 +509,9 @@ static void test_requests_and_events_reach_subscribers_and_streams(void **state)
     EXPECT(api("STREAM.INFO.A", ""), "'messages':1,");
 }
 
-static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void **state)
+TEST(test_pipelined_publishes_keep_their_order_when_the_leader_stops)
 {
     enum { MESSAGES = 200 };
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ""), OK);
     unsigned leader = find_leader(&node.admin, "S", 0, 0) - 1;
@@ -552,9 +532,8 @@ static void test_pipelined_publishes_keep_their_order_when_the_leader_stops(void
     EXPECT(nats_client_request(c, "$JS.API.STREAM.INFO.S", NULL, ""), "'messages':200,");
 }
 
-static void test_stream_without_a_leader_delays_no_acknowledgement_of_another(void **state)
+TEST(test_stream_without_a_leader_delays_no_acknowledgement_of_another)
 {
-    (void)state;
     uint8_t id[TOPIC_ID_SIZE];
     start(3);
     create_topic(&node.admin, "DOWN", 1, 1, id);
@@ -575,11 +554,10 @@ static void test_stream_without_a_leader_delays_no_acknowledgement_of_another(vo
     EXPECT(nats_client_message(c), "'DOWN','seq':0}");
 }
 
-static void test_connection_stops_reading_while_too_much_is_pending(void **state)
+TEST(test_connection_stops_reading_while_too_much_is_pending)
 {
     enum { JS_CLIENT_REQUESTS_MAX = 32 };
     enum { REQUESTS = 2 * JS_CLIENT_REQUESTS_MAX, MESSAGES = 2500, INBOX_BYTES = 1000 };
-    (void)state;
     start(3);
     EXPECT(CREATE("S", ""), OK);
     sim_host_isolate(cluster->hosts[0]);
@@ -598,12 +576,11 @@ static void test_connection_stops_reading_while_too_much_is_pending(void **state
     EXPECT(api("INFO", ""), "'errors':0");
 }
 
-static void test_message_without_interest_displaces_nothing(void **state)
+TEST(test_message_without_interest_displaces_nothing)
 {
     static const char *const limits[] = {"'max_msgs':2", "'max_bytes':100", "'max_msgs':2,'discard':'new'",
                                          "'max_msgs':2,'compression':'s2'", "'allow_rollup_hdrs':true"};
     char body[256];
-    (void)state;
     start(3);
     for (size_t i = 0; i < sizeof limits / sizeof *limits; i++) {
         snprintf(body, sizeof body, "{'name':'S','subjects':['s.*'],'retention':'interest',%s}", limits[i]);
@@ -620,37 +597,4 @@ static void test_message_without_interest_displaces_nothing(void **state)
         EXPECT(api("CONSUMER.INFO.S.c", ""), "'num_pending':2");
         EXPECT(api("STREAM.DELETE.S", ""), "'success':true");
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_stream_is_created_updated_listed_and_deleted, tear_down),
-        cmocka_unit_test_teardown(test_bad_request_is_rejected_by_name, tear_down),
-        cmocka_unit_test_teardown(test_concurrent_creations_agree, tear_down),
-        cmocka_unit_test_teardown(test_change_of_subjects_waits_for_slow_node, tear_down),
-        cmocka_unit_test_teardown(
-            test_publish_at_node_that_missed_a_change_of_subjects_reaches_the_new_stream, tear_down),
-        cmocka_unit_test_teardown(test_node_without_a_majority_serves_subscribers_and_fails_the_publish,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_creation_does_not_override_the_retention_of_a_topic, tear_down),
-        cmocka_unit_test_teardown(test_reply_subject_cannot_make_a_responder_call_jetstream, tear_down),
-        cmocka_unit_test_teardown(test_topic_becomes_stream_and_keeps_one_partition, tear_down),
-        cmocka_unit_test_teardown(test_only_the_streams_own_limits_delete_messages, tear_down),
-        cmocka_unit_test_teardown(test_capturing_needs_the_right_to_read_every_subject, tear_down),
-        cmocka_unit_test_teardown(test_publish_follows_its_headers, tear_down),
-        cmocka_unit_test_teardown(test_messages_are_read_and_purged, tear_down),
-        cmocka_unit_test_teardown(test_pipelined_publishes_keep_their_order_when_the_leader_stops, tear_down),
-        cmocka_unit_test_teardown(test_stream_without_a_leader_delays_no_acknowledgement_of_another,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_connection_stops_reading_while_too_much_is_pending, tear_down),
-        cmocka_unit_test_teardown(test_update_follows_the_rules_of_nats, tear_down),
-        cmocka_unit_test_teardown(test_subject_is_read_counted_and_removed_from_any_node, tear_down),
-        cmocka_unit_test_teardown(test_removal_spares_later_messages_when_the_leader_stops, tear_down),
-        cmocka_unit_test_teardown(test_long_subject_is_stored_and_transformed, tear_down),
-        cmocka_unit_test_teardown(test_wildcard_in_a_published_subject_is_an_ordinary_token, tear_down),
-        cmocka_unit_test_teardown(test_requests_and_events_reach_subscribers_and_streams, tear_down),
-        cmocka_unit_test_teardown(test_message_without_interest_displaces_nothing, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -81,9 +81,10 @@ static void restart_leader(void)
     pass_seconds(3);
 }
 
-static void test_entries_and_syncs_do_not_follow_pulls(void **state)
+TEST_FIXTURE(set_up, close_clients);
+
+TEST(test_entries_and_syncs_do_not_follow_pulls)
 {
-    (void)state;
     enum { COUNT = 200 };
     for (unsigned i = 0; i <= COUNT; i++)
         publish("a");
@@ -103,9 +104,8 @@ static void test_entries_and_syncs_do_not_follow_pulls(void **state)
     assert_int_equal(count_entries() - entries, 1);
 }
 
-static void test_watcher_adds_no_entries_to_writes(void **state)
+TEST(test_watcher_adds_no_entries_to_writes)
 {
-    (void)state;
     enum { COUNT = 30 };
     place_clients(1);
     CREATE(UNACKED ",'deliver_subject':'in','filter_subject':'*.a'");
@@ -118,9 +118,8 @@ static void test_watcher_adds_no_entries_to_writes(void **state)
     assert_in_range(count_entries() - entries, 2 * COUNT, 2 * COUNT + 1);
 }
 
-static void test_only_committed_messages_arrive_while_nothing_commits(void **state)
+TEST(test_only_committed_messages_arrive_while_nothing_commits)
 {
-    (void)state;
     begin_reading(1);
     const uint64_t entries = count_entries();
     set_sync_ms(STALL_MS);
@@ -134,9 +133,8 @@ static void test_only_committed_messages_arrive_while_nothing_commits(void **sta
     assert_string_equal(receive(1), "f:1.6.6.0");
 }
 
-static void test_uncommitted_removal_is_not_passed(void **state)
+TEST(test_uncommitted_removal_is_not_passed)
 {
-    (void)state;
     begin_reading(1);
     set_sync_ms(STALL_MS);
     nats_client_publish(&api, text("$JS.API.STREAM.MSG.DELETE.%s", stream), "unread", NULL,
@@ -147,9 +145,8 @@ static void test_uncommitted_removal_is_not_passed(void **state)
     assert_string_equal(receive(1), "c:1.3.2.2");
 }
 
-static void test_destructive_read_waits_for_its_commit(void **state)
+TEST(test_destructive_read_waits_for_its_commit)
 {
-    (void)state;
     replace_stream("'num_replicas':3,'retention':'interest'");
     begin_reading(1);
     set_sync_ms(STALL_MS);
@@ -169,9 +166,8 @@ static const char *pull_from_successor(void)
     return pull(2);
 }
 
-static void test_successor_continues_at_the_position_of_another_node(void **state)
+TEST(test_successor_continues_at_the_position_of_another_node)
 {
-    (void)state;
     assert_string_equal(pull_from_successor(), "d:1.4.4.1 e:1.5.5.0");
     restart_leader();
 }
@@ -183,9 +179,8 @@ static void set_sabotage(enum sabotage sabotage)
 }
 
 /* Random seeds hardly ever kill a leader in this state. */
-static void test_sabotage_reader_position_ignored_repeats_messages(void **state)
+TEST(test_sabotage_reader_position_ignored_repeats_messages)
 {
-    (void)state;
     set_sabotage(SABOTAGE_READER_POSITION_IGNORED);
     assert_string_equal(pull_from_successor(), "b:1.2.7.3 c:1.3.8.2");
     restart_leader();
@@ -193,9 +188,8 @@ static void test_sabotage_reader_position_ignored_repeats_messages(void **state)
 }
 
 /* The successor needs several passes, and finds fewer messages than were delivered. */
-static void test_successor_catches_up_through_a_filter_and_a_removal(void **state)
+TEST(test_successor_catches_up_through_a_filter_and_a_removal)
 {
-    (void)state;
     enum { COUNT = 6000, STRIDE = 10 };
     for (unsigned i = 0; i < COUNT; i++)
         nats_client_publish(&api, text("%s.%c", stream, i % STRIDE == 0 ? 'a' : 'x'), NULL, NULL, "");
@@ -219,9 +213,8 @@ static void test_successor_catches_up_through_a_filter_and_a_removal(void **stat
     assert_int_equal(number(NULL, "num_pending"), 0);
 }
 
-static void test_lost_position_leaves_a_gap_in_the_sequences(void **state)
+TEST(test_lost_position_leaves_a_gap_in_the_sequences)
 {
-    (void)state;
     begin_reading(0);
     assert_string_equal(pull(2), "b:1.2.2.3 c:1.3.3.2");
     nats_client_close(&puller);
@@ -231,9 +224,8 @@ static void test_lost_position_leaves_a_gap_in_the_sequences(void **state)
     restart_leader();
 }
 
-static void test_planned_stop_keeps_the_position(void **state)
+TEST(test_planned_stop_keeps_the_position)
 {
-    (void)state;
     begin_reading(0);
     assert_string_equal(pull(2), "b:1.2.2.3 c:1.3.3.2");
     nats_client_close(&puller);
@@ -244,9 +236,8 @@ static void test_planned_stop_keeps_the_position(void **state)
     restart_leader();
 }
 
-static void test_idle_consumer_keeps_its_sequences_through_a_crash(void **state)
+TEST(test_idle_consumer_keeps_its_sequences_through_a_crash)
 {
-    (void)state;
     begin_reading(0);
     nats_client_close(&puller);
     connect_puller(leader + 1);
@@ -256,23 +247,10 @@ static void test_idle_consumer_keeps_its_sequences_through_a_crash(void **state)
     restart_leader();
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_entries_and_syncs_do_not_follow_pulls),
-        TEST(test_watcher_adds_no_entries_to_writes),
-        TEST(test_only_committed_messages_arrive_while_nothing_commits),
-        TEST(test_uncommitted_removal_is_not_passed),
-        TEST(test_destructive_read_waits_for_its_commit),
-        TEST(test_successor_continues_at_the_position_of_another_node),
-        TEST(test_sabotage_reader_position_ignored_repeats_messages),
-        TEST(test_successor_catches_up_through_a_filter_and_a_removal),
-        TEST(test_lost_position_leaves_a_gap_in_the_sequences),
-        TEST(test_planned_stop_keeps_the_position),
-        TEST(test_idle_consumer_keeps_its_sequences_through_a_crash),
-    };
     local_nodes_open_simulated(&cluster, 1, NODES, nats_enable);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = test_main(argc, argv);
     json_decref(response);
     local_nodes_close(&cluster);
     return failed;

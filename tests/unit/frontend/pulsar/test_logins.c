@@ -5,30 +5,28 @@
 #include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include "tests/unit/support/secure_config.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct access_node node;
 static struct pulsar_client client, *const c = &client;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     secure_config_init("pulsar");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     pulsar_client_close(c);
     secure_config_close();
     access_node_close(&node);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 /* Connects again, and returns true if the node accepts the client. */
 static bool log_in(unsigned listener, const char *method, const char *secret)
@@ -53,11 +51,10 @@ static const Pulsar__Command *send_one(uint64_t sequence_id)
     return pulsar_client_receive(c);
 }
 
-static void test_password_needs_tls_and_each_message_needs_the_right(void **state)
+TEST(test_password_needs_tls_and_each_message_needs_the_right)
 {
     char secret[256];
     uint8_t id[16];
-    (void)state;
     access_node_open(&node, 0, secure);
     create_topic(&node.admin, "t", 1, 1, id);
     snprintf(secret, sizeof secret, "alice:%s", test_password("alice"));
@@ -77,11 +74,10 @@ static void test_password_needs_tls_and_each_message_needs_the_right(void **stat
     assert_non_null(pulsar_client_receive(c)->close_producer);
 }
 
-static void test_watcher_follows_the_rights_and_is_charged(void **state)
+TEST(test_watcher_follows_the_rights_and_is_charged)
 {
     char secret[256];
     uint8_t id[16];
-    (void)state;
     access_node_open(&node, 0, secure);
     create_topic(&node.admin, "t", 1, 1, id);
     snprintf(secret, sizeof secret, "alice:%s", test_password("alice"));
@@ -109,11 +105,10 @@ static void test_watcher_follows_the_rights_and_is_charged(void **state)
     fair_hold_close(&rest);
 }
 
-static void test_consumer_and_reader_need_their_rights_all_the_time(void **state)
+TEST(test_consumer_and_reader_need_their_rights_all_the_time)
 {
     char secret[256];
     uint8_t id[16];
-    (void)state;
     access_node_open(&node, 0, secure);
     create_topic(&node.admin, "t", 1, 1, id);
     snprintf(secret, sizeof secret, "alice:%s", test_password("alice"));
@@ -147,11 +142,10 @@ static void test_consumer_and_reader_need_their_rights_all_the_time(void **state
     assert_non_null(pulsar_client_receive(c)->close_consumer);
 }
 
-static void test_token_logs_in_and_renews_only_for_its_user(void **state)
+TEST(test_token_logs_in_and_renews_only_for_its_user)
 {
     Pulsar__Credentials credentials = PULSAR__CREDENTIALS__INIT;
     Pulsar__Auth auth = PULSAR__AUTH__INIT;
-    (void)state;
     access_node_open(&node, 0, secure_with_issuer);
     assert_false(log_in(TLS_LISTENER, "token", secure_token(node.cluster.env, "alice", -600)));
     assert_true(log_in(TLS_LISTENER, "token", secure_token(node.cluster.env, "alice", 600)));
@@ -169,23 +163,8 @@ static void test_token_logs_in_and_renews_only_for_its_user(void **state)
                      PULSAR__CODE__AUTHENTICATION);
 }
 
-static void test_certificate_logs_in_without_credentials(void **state)
+TEST(test_certificate_logs_in_without_credentials)
 {
-    (void)state;
     access_node_open(&node, 0, secure_with_client_ca);
     assert_true(log_in(TLS_LISTENER, "tls", ""));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_consumer_and_reader_need_their_rights_all_the_time, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_watcher_follows_the_rights_and_is_charged, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_password_needs_tls_and_each_message_needs_the_right, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_token_logs_in_and_renews_only_for_its_user, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_certificate_logs_in_without_credentials, set_up, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,19 +4,16 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct local_nodes nodes, *const cluster = &nodes;
 static struct visitor at_controller;
 static struct pulsar_client client;
 static unsigned behind; /* The client's node. */
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(cluster, 1, 3, pulsar_enable);
     sim_run_for(cluster->sim, 3 * NS_PER_S);
     visitor_init(&at_controller, cluster, 0, NULL);
@@ -27,13 +24,14 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     pulsar_client_close(&client);
     local_nodes_close(cluster);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void cut_off(void)
 {
@@ -76,9 +74,8 @@ static void expect_topic(const char *name, uint64_t outage_ms)
     assert_false(response->has_failed);
 }
 
-static void test_topic_is_created_once_the_metadata_is_current_again(void **state)
+TEST(test_topic_is_created_once_the_metadata_is_current_again)
 {
-    (void)state;
     cut_off();
     struct visitor own;
     visitor_init(&own, cluster, behind, NULL);
@@ -86,10 +83,9 @@ static void test_topic_is_created_once_the_metadata_is_current_again(void **stat
     expect_topic("t", 10);
 }
 
-static void test_new_partition_is_found_on_a_node_that_is_behind(void **state)
+TEST(test_new_partition_is_found_on_a_node_that_is_behind)
 {
     static struct admin_req req;
-    (void)state;
     create_unnoticed();
     expect_topic("t-partition-1", 50);
     cut_off();
@@ -99,9 +95,8 @@ static void test_new_partition_is_found_on_a_node_that_is_behind(void **state)
     expect_topic("t-partition-2", 3000);
 }
 
-static void test_list_has_a_new_topic_on_a_node_that_is_behind(void **state)
+TEST(test_list_has_a_new_topic_on_a_node_that_is_behind)
 {
-    (void)state;
     create_unnoticed();
     Pulsar__ListTopics list = PULSAR__LIST_TOPICS__INIT;
     list.namespace_name = PULSAR_TEXT("public/default");
@@ -110,16 +105,4 @@ static void test_list_has_a_new_topic_on_a_node_that_is_behind(void **state)
     const Pulsar__ListTopicsResponse *response = pulsar_client_receive(&client)->list_topics_response;
     assert_non_null(response);
     assert_int_equal(response->n_topics, 2);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_topic_is_created_once_the_metadata_is_current_again),
-        TEST(test_new_partition_is_found_on_a_node_that_is_behind),
-        TEST(test_list_has_a_new_topic_on_a_node_that_is_behind),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

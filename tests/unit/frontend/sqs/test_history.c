@@ -5,11 +5,10 @@
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define URL "'QueueUrl':'%u.fifo'"
 #define ARN "'arn:aws:sqs:us-east-1:000000000000:%u.fifo'"
@@ -289,9 +288,8 @@ static const char *run_history(uint64_t seed, enum sabotage sabotage)
     return h.violation;
 }
 
-static void test_random_history_matches_the_model(void **state)
+TEST(test_random_history_matches_the_model)
 {
-    (void)state;
     if (run_history(unit_seed(), 0) != NULL)
         fail_msg("step %u: %s", h.step, h.violation);
 }
@@ -303,20 +301,10 @@ static void assert_detected(enum sabotage sabotage, const char *violation)
         assert_true(seed < SABOTAGE_SEEDS);
 }
 
-static void test_each_check_detects_its_sabotage(void **state)
+TEST(test_each_check_detects_its_sabotage)
 {
-    (void)state;
     assert_detected(SABOTAGE_KEY_FREED_ON_RETRY, "a free group");
     assert_detected(SABOTAGE_ATTEMPT_IGNORED, "a retried attempt");
     assert_detected(SABOTAGE_PURGE_KEEPS_LEASES, "a purge");
     assert_detected(SABOTAGE_MOVE_TASK_ENDS_EARLY, "a move task");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_history_matches_the_model),
-        cmocka_unit_test(test_each_check_detects_its_sabotage),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

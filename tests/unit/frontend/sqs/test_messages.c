@@ -3,9 +3,8 @@
 
 #include "node/frontend/sqs/messages/message.h"
 #include "node/frontend/sqs/messages/text.h"
-#include <setjmp.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct local_nodes cluster;
 static struct sqs_client c = {.cluster = &cluster};
@@ -89,9 +88,8 @@ static const char *delete_message(json_t *m)
     return CALL("DeleteMessage", "'ReceiptHandle':'%s'", text_of(m, "ReceiptHandle"));
 }
 
-static void test_attributes_keep_their_types_and_digests(void **state)
+TEST(test_attributes_keep_their_types_and_digests)
 {
-    (void)state;
 #define TIMESTAMP "'timestamp':{'DataType':'Number','StringValue':'1493147359900'}"
 #define ATTRIBUTES                                                                                           \
     "{'a':{'BinaryValue':'YQ==','DataType':'Binary.my "                                                      \
@@ -119,9 +117,8 @@ static void test_attributes_keep_their_types_and_digests(void **state)
     assert_null(json_object_get(message(0), "MD5OfMessageAttributes"));
 }
 
-static void test_invalid_messages_are_rejected_and_not_stored(void **state)
+TEST(test_invalid_messages_are_rejected_and_not_stored)
 {
-    (void)state;
     static const char *const attributes[][3] = {{"a..b", "String", "x"},
                                                 {"aws.x", "String", "x"},
                                                 {"a", "Stringy", "x"},
@@ -147,9 +144,8 @@ static void test_invalid_messages_are_rejected_and_not_stored(void **state)
     assert_string_equal(receive(0, ""), "ac");
 }
 
-static void test_message_delay_replaces_the_queue_delay(void **state)
+TEST(test_message_delay_replaces_the_queue_delay)
 {
-    (void)state;
     create("delayed", "'DelaySeconds':'4'");
     OK("SendMessage", "'MessageBody':'c'");
     OK("SendMessage", "'MessageBody':'b','DelaySeconds':2");
@@ -160,9 +156,8 @@ static void test_message_delay_replaces_the_queue_delay(void **state)
     assert_string_equal(receive(3, ""), "c");
 }
 
-static void test_changed_delay_is_retroactive_only_in_a_fifo_queue(void **state)
+TEST(test_changed_delay_is_retroactive_only_in_a_fifo_queue)
 {
-    (void)state;
     create("kept", "'DelaySeconds':'600'");
     OK("SendMessage", "'MessageBody':'a'");
     OK("SetQueueAttributes", "'Attributes':{'DelaySeconds':'0'}");
@@ -184,9 +179,8 @@ static void test_changed_delay_is_retroactive_only_in_a_fifo_queue(void **state)
     assert_string_equal(receive(6, ""), "d");
 }
 
-static void test_earlier_handle_returns_and_deletes_a_message(void **state)
+TEST(test_earlier_handle_returns_and_deletes_a_message)
 {
-    (void)state;
     create("handles", "'VisibilityTimeout':'1'");
     OK("SendMessage", "'MessageBody':'a'");
     receive(0, "");
@@ -205,9 +199,8 @@ static void test_earlier_handle_returns_and_deletes_a_message(void **state)
 }
 
 /* Versions of the Go SDK omit a timeout of 0, so a default would hide a message that should return. */
-static void test_batch_entry_needs_a_visibility_timeout(void **state)
+TEST(test_batch_entry_needs_a_visibility_timeout)
 {
-    (void)state;
     create("timeouts", "");
     OK("SendMessage", "'MessageBody':'a'");
     receive(0, "");
@@ -216,9 +209,8 @@ static void test_batch_entry_needs_a_visibility_timeout(void **state)
     assert_text(json_array_get(json_object_get(c.output, "Failed"), 0), "Code", "MissingParameter");
 }
 
-static void test_receive_accepts_what_sqs_accepts_without_an_effect(void **state)
+TEST(test_receive_accepts_what_sqs_accepts_without_an_effect)
 {
-    (void)state;
     create("lenient", "");
     OK("SendMessage", "'MessageBody':'a'");
     assert_string_equal(receive(0, ",'ReceiveRequestAttemptId':'1','MessageAttributeNames':['AWS.']"), "a");
@@ -232,9 +224,8 @@ static void send_to_group(const char *group, const char *body)
     OK("SendMessage", "'MessageGroupId':'%s','MessageBody':'%s'", group, body);
 }
 
-static void test_visibility_zero_counts_towards_the_dead_letter_queue(void **state)
+TEST(test_visibility_zero_counts_towards_the_dead_letter_queue)
 {
-    (void)state;
     create("dead.fifo", FIFO);
     send_to_group("g", "a"); /* The dead letter must not count as a duplicate of this one. */
     receive(0, "");
@@ -254,9 +245,8 @@ static void test_visibility_zero_counts_towards_the_dead_letter_queue(void **sta
     json_decref(sent);
 }
 
-static void test_message_goes_to_the_back_after_three_receives(void **state)
+TEST(test_message_goes_to_the_back_after_three_receives)
 {
-    (void)state;
     for (int is_fifo = 0; is_fifo < 2; is_fifo++) {
         create(is_fifo ? "poisoned.fifo" : "poisoned", is_fifo ? FIFO : "");
         send_to_group("g", "poison");
@@ -270,9 +260,8 @@ static void test_message_goes_to_the_back_after_three_receives(void **state)
     }
 }
 
-static void test_fifo_queue_drops_duplicates_and_blocks_a_leased_group(void **state)
+TEST(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group)
 {
-    (void)state;
     create("order.fifo", FIFO);
     send_to_group("g", "a");
     send_to_group("g", "b");
@@ -300,10 +289,9 @@ static void run_s(unsigned seconds)
     sim_run_for(cluster.sim, seconds * UINT64_C(1000000000));
 }
 
-static void test_duplicate_gets_the_id_of_its_original(void **state)
+TEST(test_duplicate_gets_the_id_of_its_original)
 {
     char id[SQS_UUID_TEXT_SIZE];
-    (void)state;
     create("same.fifo", FIFO);
     OK("SendMessageBatch", "'Entries':[{'Id':'1','MessageGroupId':'g','MessageBody':'a'},"
                            "{'Id':'2','MessageGroupId':'g','MessageBody':'a'}]");
@@ -323,9 +311,8 @@ static void test_duplicate_gets_the_id_of_its_original(void **state)
     assert_string_not_equal(text_of(c.output, "MessageId"), id);
 }
 
-static void test_first_message_of_a_group_returns_by_itself(void **state)
+TEST(test_first_message_of_a_group_returns_by_itself)
 {
-    (void)state;
     create("batch.fifo", FIFO ",'VisibilityTimeout':'2'");
     send_to_group("g", "a");
     send_to_group("g", "b");
@@ -337,9 +324,8 @@ static void test_first_message_of_a_group_returns_by_itself(void **state)
     assert_string_equal(receive(3, ""), "");
 }
 
-static void test_last_timeout_can_be_changed_until_the_next_receive(void **state)
+TEST(test_last_timeout_can_be_changed_until_the_next_receive)
 {
-    (void)state;
     create("late-dead", "");
     create("late", "'VisibilityTimeout':'1','RedrivePolicy':'{\\'maxReceiveCount\\':1,"
                    "\\'deadLetterTargetArn\\':\\'arn:aws:sqs:r:0:late-dead\\'}'");
@@ -364,39 +350,13 @@ static void test_last_timeout_can_be_changed_until_the_next_receive(void **state
     assert_string_equal(receive(20, ""), "c");
 }
 
-static void test_last_receives_share_a_response(void **state)
-{
-    (void)state;
-    create("last-dead", "");
-    create("last", "'VisibilityTimeout':'1','RedrivePolicy':'{\\'maxReceiveCount\\':2,"
-                   "\\'deadLetterTargetArn\\':\\'arn:aws:sqs:r:0:last-dead\\'}'");
-    OK("SendMessage", "'MessageBody':'a'");
-    OK("SendMessage", "'MessageBody':'b'");
-    assert_string_equal(receive(0, ""), "ab");
-    run_s(2);
-    OK("SendMessage", "'MessageBody':'c'");
-    assert_string_equal(receive(0, ""), "abc");
-}
-
-static void test_fifo_receive_fills_up_from_one_group_first(void **state)
-{
-    (void)state;
-    create("turns.fifo", FIFO);
-    for (char body = 'a'; body < 'a' + 24; body++)
-        send_to_group((char[]){(char)('0' + body % 3), 0}, (char[]){body, 0});
-    assert_string_equal(receive(0, ""), "adgjmpsvbe");
-    assert_string_equal(receive(0, ""), "cfilorux");
-    assert_string_equal(receive(0, ""), "");
-}
-
 static void add_trace_id(struct sqs_client *client)
 {
     client->headers[client->request.header_count++] = (struct http_parameter){"x-amzn-trace-id", "Root=1"};
 }
 
-static void test_trace_id_of_the_request_is_the_default_trace_header(void **state)
+TEST(test_trace_id_of_the_request_is_the_default_trace_header)
 {
-    (void)state;
     create("traced", "");
     c.adjust = add_trace_id;
     OK("SendMessage", "'MessageBody':'a'");
@@ -409,9 +369,31 @@ static void test_trace_id_of_the_request_is_the_default_trace_header(void **stat
     assert_text(system_attributes(), "AWSTraceHeader", "own");
 }
 
-static void test_retried_attempt_gets_the_same_handles_and_a_new_timeout(void **state)
+TEST(test_last_receives_share_a_response)
 {
-    (void)state;
+    create("last-dead", "");
+    create("last", "'VisibilityTimeout':'1','RedrivePolicy':'{\\'maxReceiveCount\\':2,"
+                   "\\'deadLetterTargetArn\\':\\'arn:aws:sqs:r:0:last-dead\\'}'");
+    OK("SendMessage", "'MessageBody':'a'");
+    OK("SendMessage", "'MessageBody':'b'");
+    assert_string_equal(receive(0, ""), "ab");
+    run_s(2);
+    OK("SendMessage", "'MessageBody':'c'");
+    assert_string_equal(receive(0, ""), "abc");
+}
+
+TEST(test_fifo_receive_fills_up_from_one_group_first)
+{
+    create("turns.fifo", FIFO);
+    for (char body = 'a'; body < 'a' + 24; body++)
+        send_to_group((char[]){(char)('0' + body % 3), 0}, (char[]){body, 0});
+    assert_string_equal(receive(0, ""), "adgjmpsvbe");
+    assert_string_equal(receive(0, ""), "cfilorux");
+    assert_string_equal(receive(0, ""), "");
+}
+
+TEST(test_retried_attempt_gets_the_same_handles_and_a_new_timeout)
+{
     create("attempts.fifo", FIFO ",'VisibilityTimeout':'3'");
     send_to_group("g", "a");
     send_to_group("g", "b");
@@ -425,9 +407,8 @@ static void test_retried_attempt_gets_the_same_handles_and_a_new_timeout(void **
     json_decref(first);
 }
 
-static void test_canceled_poll_takes_no_message(void **state)
+TEST(test_canceled_poll_takes_no_message)
 {
-    (void)state;
     create("polls", "'ReceiveMessageWaitTimeSeconds':'20'");
     struct sqs_client poll = {.cluster = &cluster};
     sqs_client_send(&poll, "ReceiveMessage", "{'QueueUrl':'polls'}");
@@ -440,9 +421,8 @@ static void test_canceled_poll_takes_no_message(void **state)
     sqs_client_close(&poll);
 }
 
-static void test_deleted_queue_fails_its_waiting_poll(void **state)
+TEST(test_deleted_queue_fails_its_waiting_poll)
 {
-    (void)state;
     create("deleted", "'ReceiveMessageWaitTimeSeconds':'20'");
     struct sqs_client poll = {.cluster = &cluster};
     sqs_client_send(&poll, "ReceiveMessage", "{'QueueUrl':'deleted'}");
@@ -454,9 +434,8 @@ static void test_deleted_queue_fails_its_waiting_poll(void **state)
 
 enum { QUOTA_BYTES_PER_S = 10000 };
 
-static void test_quota_delays_a_sender_and_then_throttles(void **state)
+TEST(test_quota_delays_a_sender_and_then_throttles)
 {
-    (void)state;
     create("quota", "");
     struct sqs_client large = {.cluster = &cluster}, small = {.cluster = &cluster};
     sqs_client_send(&large, "SendMessage", "{'QueueUrl':'quota','MessageBody':'%0*d'}", 8 * QUOTA_BYTES_PER_S,
@@ -476,9 +455,8 @@ static void test_quota_delays_a_sender_and_then_throttles(void **state)
         name, sizeof name - 1, (const unsigned char *)value, sizeof value - 1                                \
     }
 
-static void test_record_of_another_protocol_becomes_a_valid_message(void **state)
+TEST(test_record_of_another_protocol_becomes_a_valid_message)
 {
-    (void)state;
     const struct record_header headers[] = {HEADER("a", "x"),         HEADER("a", "y"),
                                             HEADER("b", "\xc0\x80"),  HEADER("odd name", "x"),
                                             {"null", 4, NULL, 0},     HEADER(HEADER_DATA_TYPE, "a Number"),
@@ -512,46 +490,18 @@ static void set_quota(struct node_config *config)
     config->quota_produce_bytes_per_s = QUOTA_BYTES_PER_S;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, 1, LOCAL_NODES_MAX, set_quota);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     json_decref(received);
     sqs_client_close(&c);
     local_nodes_close(&cluster);
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_attributes_keep_their_types_and_digests),
-        cmocka_unit_test(test_invalid_messages_are_rejected_and_not_stored),
-        cmocka_unit_test(test_message_delay_replaces_the_queue_delay),
-        cmocka_unit_test(test_changed_delay_is_retroactive_only_in_a_fifo_queue),
-        cmocka_unit_test(test_earlier_handle_returns_and_deletes_a_message),
-        cmocka_unit_test(test_batch_entry_needs_a_visibility_timeout),
-        cmocka_unit_test(test_receive_accepts_what_sqs_accepts_without_an_effect),
-        cmocka_unit_test(test_visibility_zero_counts_towards_the_dead_letter_queue),
-        cmocka_unit_test(test_message_goes_to_the_back_after_three_receives),
-        cmocka_unit_test(test_fifo_queue_drops_duplicates_and_blocks_a_leased_group),
-        cmocka_unit_test(test_duplicate_gets_the_id_of_its_original),
-        cmocka_unit_test(test_first_message_of_a_group_returns_by_itself),
-        cmocka_unit_test(test_last_timeout_can_be_changed_until_the_next_receive),
-        cmocka_unit_test(test_trace_id_of_the_request_is_the_default_trace_header),
-        cmocka_unit_test(test_last_receives_share_a_response),
-        cmocka_unit_test(test_fifo_receive_fills_up_from_one_group_first),
-        cmocka_unit_test(test_retried_attempt_gets_the_same_handles_and_a_new_timeout),
-        cmocka_unit_test(test_canceled_poll_takes_no_message),
-        cmocka_unit_test(test_deleted_queue_fails_its_waiting_poll),
-        cmocka_unit_test(test_quota_delays_a_sender_and_then_throttles),
-        cmocka_unit_test(test_record_of_another_protocol_becomes_a_valid_message),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
-}
+GROUP_FIXTURE(set_up, tear_down);

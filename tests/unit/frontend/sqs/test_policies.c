@@ -4,11 +4,9 @@
 #include "proto/error.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define FAILS(error, ...) assert_string_equal(sqs_client_call(&c, __VA_ARGS__), error)
 #define CALL(...)         FAILS("", __VA_ARGS__)
@@ -33,7 +31,7 @@ static const char *policy_with(const char *statement)
     return text;
 }
 
-static void test_statement_is_enforced_or_rejected(void **state)
+TEST_WITH(test_statement_is_enforced_or_rejected, NULL, NULL)
 {
     /* Whether a client without TLS, one with TLS, topic t1 and another topic may send; or a word of the
      * rejection. */
@@ -67,7 +65,6 @@ static void test_statement_is_enforced_or_rejected(void **state)
         {ALLOW SEND ",'Condition':{'StringLike':{'aws:SourceArn':'arn:aws:sns:*:t*'}}", "six parts"},
         {DENY SEND ",'Condition':{'Bool':{'aws:SecureTransport':'no'}}", "true or false"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct access_policy policy = {ACCESS_POLICY_QUEUE, "q", policy_with(cases[i][0])};
         struct error error = {0};
@@ -90,13 +87,14 @@ static void open_fixture(bool has_users, const char *settings)
     c = (struct sqs_client){cluster, .index = f.follower};
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     sqs_client_close(&c);
     router_fixture_close(&f);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static const char *set(const char *queue, const char *name, const char *value)
 {
@@ -120,10 +118,9 @@ static void use_tls(struct sqs_client *client)
     client->request.listener = &listener;
 }
 
-static void test_denial_applies_to_every_protocol(void **state)
+TEST(test_denial_applies_to_every_protocol)
 {
     struct test_publisher *p = &f.publishers[0];
-    (void)state;
     open_fixture(false, "");
     visitor_bind(&f.at[f.follower], "amq.fanout", "q", "");
     test_consume(&f.receivers[0], &f.at[f.follower], f.queue_id, 1);
@@ -147,9 +144,8 @@ static void test_denial_applies_to_every_protocol(void **state)
     assert_int_equal(test_publisher_await(p), 0);
 }
 
-static void test_permission_grants_no_right(void **state)
+TEST(test_permission_grants_no_right)
 {
-    (void)state;
     open_fixture(true, "");
     c.user = LOCAL_NODES_ADMIN;
     assert_string_equal(set("q", "Policy", policy_with("'Effect':'Allow','Principal':'*','Action':'*'")), "");
@@ -157,13 +153,12 @@ static void test_permission_grants_no_right(void **state)
     FAILS("AccessDenied", "SendMessage", "{'QueueUrl': 'q', 'MessageBody': 'a'}");
 }
 
-static void test_dead_letters_need_an_allowed_source(void **state)
+TEST(test_dead_letters_need_an_allowed_source)
 {
     static const char by_queue[] =
         "{\"redrivePermission\":\"byQueue\",\"sourceQueueArns\":[\"arn:aws:sqs:r:0:%s\"]}";
     static const char redrive[] = "{\"maxReceiveCount\":1,\"deadLetterTargetArn\":\"arn:aws:sqs:r:0:dead\"}";
     char policy[128];
-    (void)state;
     open_fixture(false, "dead-letter-queue=dead");
     uint64_t dead = visitor_declare(&f.at[f.follower], "dead", "");
     visitor_declare(&f.at[f.follower], "other", "");
@@ -185,20 +180,18 @@ static void test_dead_letters_need_an_allowed_source(void **state)
     AWAIT(visitor_describe(&f.at[f.follower], dead).ready == 1);
 }
 
-static void test_dead_letters_do_not_bypass_a_denial(void **state)
+TEST(test_dead_letters_do_not_bypass_a_denial)
 {
     static const char redrive[] =
         "{\"maxReceiveCount\":1,\"deadLetterTargetArn\":\"arn:aws:sqs:r:0:closed\"}";
-    (void)state;
     open_fixture(false, "");
     visitor_declare(&f.at[f.follower], "closed", "");
     assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
     assert_string_equal(set("q", "RedrivePolicy", redrive), "AccessDenied");
 }
 
-static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial(void **state)
+TEST(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial)
 {
-    (void)state;
     open_fixture(false, "dead-letter-exchange=amq.fanout");
     uint64_t closed = visitor_declare(&f.at[f.follower], "closed", "");
     assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
@@ -213,9 +206,8 @@ static void test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial(void **
     AWAIT(visitor_describe(&f.at[f.follower], closed).ready == 1);
 }
 
-static void test_dead_letters_wait_for_a_named_queue_with_a_later_denial(void **state)
+TEST(test_dead_letters_wait_for_a_named_queue_with_a_later_denial)
 {
-    (void)state;
     open_fixture(false, "dead-letter-queue=closed");
     uint64_t closed = visitor_declare(&f.at[f.follower], "closed", "");
     assert_string_equal(set("closed", "Policy", policy_with(DENY SEND)), "");
@@ -242,9 +234,8 @@ static int put_policy(const char *pattern, const char *settings)
     return status;
 }
 
-static void test_dead_letters_wait_in_a_queue_that_denies_reading(void **state)
+TEST(test_dead_letters_wait_in_a_queue_that_denies_reading)
 {
-    (void)state;
     open_fixture(false, "");
     uint64_t taken = visitor_declare(&f.at[f.follower], "taken", "");
     assert_int_equal(put_policy("^q", "'ttl':'1ms','dead-letter-queue':'taken'"), 0);
@@ -272,9 +263,8 @@ static void list_queues_by_address(struct sqs_client *client)
 }
 
 /* After DNS rebinding, a script's GET has no Origin, and a User-Agent of its choice. */
-static void test_get_must_name_the_node(void **state)
+TEST(test_get_must_name_the_node)
 {
-    (void)state;
     open_fixture(false, "");
     c.adjust = list_queues_by_get;
     sqs_client_send_bytes(&c, "", "", 0);
@@ -291,9 +281,8 @@ static void declare_disks(struct node_config *config)
     config->disks_encrypted = true;
 }
 
-static void test_encryption_is_reported_only_while_every_node_declares_it(void **state)
+TEST_WITH(test_encryption_is_reported_only_while_every_node_declares_it, NULL, NULL)
 {
-    (void)state;
     local_nodes_open_simulated(cluster, 1, 3, declare_disks);
     c = (struct sqs_client){cluster, .index = 0};
     CALL("CreateQueue", "{'QueueName': 'q', 'Attributes': {'SqsManagedSseEnabled': 'true', "
@@ -308,21 +297,4 @@ static void test_encryption_is_reported_only_while_every_node_declares_it(void *
     assert_non_null(strstr(json_string_value(json_object_get(c.output, "message")), "disks-encrypted"));
     sqs_client_close(&c);
     local_nodes_close(cluster);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_statement_is_enforced_or_rejected),
-        cmocka_unit_test_teardown(test_denial_applies_to_every_protocol, tear_down),
-        cmocka_unit_test_teardown(test_permission_grants_no_right, tear_down),
-        cmocka_unit_test_teardown(test_dead_letters_need_an_allowed_source, tear_down),
-        cmocka_unit_test_teardown(test_dead_letters_do_not_bypass_a_denial, tear_down),
-        cmocka_unit_test_teardown(test_dead_letters_wait_at_an_exchange_that_leads_to_a_denial, tear_down),
-        cmocka_unit_test_teardown(test_dead_letters_wait_for_a_named_queue_with_a_later_denial, tear_down),
-        cmocka_unit_test_teardown(test_dead_letters_wait_in_a_queue_that_denies_reading, tear_down),
-        cmocka_unit_test_teardown(test_get_must_name_the_node, tear_down),
-        cmocka_unit_test(test_encryption_is_reported_only_while_every_node_declares_it),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,9 @@
 /* Tests the codec of the query protocol, without a node. */
 #include "node/frontend/common/http/http.h"
 #include "node/frontend/sqs/query.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* Returns the input with ' for ", or the type of the error. */
 static const char *decode(const char *form)
@@ -26,7 +24,7 @@ static const char *decode(const char *form)
     return text;
 }
 
-static void test_form_becomes_the_input_or_an_error(void **state)
+TEST(test_form_becomes_the_input_or_an_error)
 {
     static const char *const cases[][2] = {
         {"Action=SendMessage&MessageBody=a+%2B%c3%a9&DelaySeconds=5&Version=2012-11-05&",
@@ -59,15 +57,13 @@ static void test_form_becomes_the_input_or_an_error(void **state)
         {"Action=TagQueue&Tag.1.Value=a", "InvalidParameterValue"},
         {"Action=TagQueue&Tag.1.Key=a&Tag.2.Key=a", "InvalidParameterValue"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_string_equal(decode(cases[i][0]), cases[i][1]);
 }
 
-static void test_form_with_too_many_values_is_rejected(void **state)
+TEST(test_form_with_too_many_values_is_rejected)
 {
     static char form[40000] = "Action=UntagQueue";
-    (void)state;
     for (int i = 1, at = (int)strlen(form); i < 2100; i++)
         at += snprintf(form + at, 16, "&TagKey.%d=a", i);
     assert_string_equal(decode(form), "InvalidParameterValue");
@@ -84,11 +80,10 @@ static void assert_xml(const struct sqs_service *service, json_t *output, const 
     json_decref(output);
 }
 
-static void test_output_becomes_xml_by_the_table(void **state)
+TEST(test_output_becomes_xml_by_the_table)
 {
     static const struct sqs_member members[] = {{"Attributes", MEMBER_MAP, NULL, "key", "value"}, {0}};
     static const struct sqs_service unflattened = {.xml_namespace = "", .members = members};
-    (void)state;
     assert_xml(&sqs_service,
                json_pack("{s[{ss s{ss}}]}", "Messages", "Body", "<&\r\n\x01", "Attributes", "k", "v"),
                "<Message><Body>&lt;&amp;&#xD;\n\xef\xbf\xbd</Body>"
@@ -98,14 +93,4 @@ static void test_output_becomes_xml_by_the_table(void **state)
     assert_xml(&unflattened, json_pack("{s[s] s{ss}}", "Topics", "t", "Attributes", "k", "v"),
                "<Topics><member>t</member></Topics>"
                "<Attributes><entry><key>k</key><value>v</value></entry></Attributes>");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_form_becomes_the_input_or_an_error),
-        cmocka_unit_test(test_form_with_too_many_values_is_rejected),
-        cmocka_unit_test(test_output_becomes_xml_by_the_table),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,8 @@
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define ARN               "arn:aws:sqs:us-east-1:000000000000:"
 #define SOURCE            "'SourceArn': '" ARN "q'"
@@ -29,13 +27,14 @@ static void open_fixture(bool has_users, const char *settings)
     c = (struct sqs_client){cluster, .index = f.follower};
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     sqs_client_close(&c);
     router_fixture_close(&f);
     return 0;
 }
+
+TEST_FIXTURE(NULL, tear_down);
 
 static uint64_t declare(const char *name, const char *settings)
 {
@@ -68,7 +67,7 @@ static const char *attribute(const char *queue, const char *name)
     return text(json_object_get(c.output, "Attributes"), name);
 }
 
-static void test_attributes_are_checked_and_visible_on_every_node(void **state)
+TEST(test_attributes_are_checked_and_visible_on_every_node)
 {
     static const struct {
         const char *attributes, *error;
@@ -89,7 +88,6 @@ static void test_attributes_are_checked_and_visible_on_every_node(void **state)
         {"'SqsManagedSseEnabled': 'true'", "QueueNameExists"},
         {"'KmsMasterKeyId': 'key'", "UnsupportedOperation"},
     };
-    (void)state;
     open_fixture(false, "lease=1500ms");
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         FAILS(cases[i].error, "CreateQueue", "{'QueueName': 'a', 'Attributes': {%s}}", cases[i].attributes);
@@ -109,10 +107,9 @@ static const char *only_name(const char *member)
     return strrchr(json_string_value(json_array_get(urls, 0)), '/') + 1;
 }
 
-static void test_deduplication_id_needs_a_window(void **state)
+TEST(test_deduplication_id_needs_a_window)
 {
 #define WITH_ID "'MessageBody': 'a', 'MessageDeduplicationId': 'id'"
-    (void)state;
     open_fixture(false, "dedup-window=1m");
     uint64_t plain = declare("plain", "");
     FAILS("InvalidParameterValue", "SendMessage", "{'QueueUrl': 'plain', " WITH_ID "}");
@@ -127,11 +124,10 @@ static void test_deduplication_id_needs_a_window(void **state)
     assert_int_equal(ready_in(f.queue_id), 1);
 }
 
-static void test_batch_with_only_temporary_failures_fails_as_a_whole(void **state)
+TEST(test_batch_with_only_temporary_failures_fails_as_a_whole)
 {
 #define TWO_MESSAGES                                                                                         \
     "{'QueueUrl': 'q', 'Entries': [{'Id': '1', 'MessageBody': 'a'}, {'Id': '2', 'MessageBody': 'b'}]}"
-    (void)state;
     open_fixture(false, "max-length=2 overflow=reject-publish");
     CALL("SendMessageBatch", TWO_MESSAGES);
     FAILS("RequestThrottled", "SendMessageBatch", TWO_MESSAGES);
@@ -140,10 +136,9 @@ static void test_batch_with_only_temporary_failures_fails_as_a_whole(void **stat
     sim_heal_all(cluster->sim);
 }
 
-static void test_list_continues_on_another_node(void **state)
+TEST(test_list_continues_on_another_node)
 {
     char token[64];
-    (void)state;
     open_fixture(false, "");
     declare("ab", "dead-letter-queue=q");
     declare("aaa", "");
@@ -159,9 +154,8 @@ static void test_list_continues_on_another_node(void **state)
     assert_string_equal(only_name("queueUrls"), "ab");
 }
 
-static void test_purge_keeps_only_the_leases_of_consumers(void **state)
+TEST(test_purge_keeps_only_the_leases_of_consumers)
 {
-    (void)state;
     open_fixture(false, "");
     publish("q", 5);
     test_consume(&f.receivers[0], &f.at[f.follower], f.queue_id, 1);
@@ -193,9 +187,8 @@ static void await_status(const char *status)
     assert_string_equal(text(newest_task(), "Status"), status);
 }
 
-static void test_task_whose_node_dies_moves_each_message_once(void **state)
+TEST(test_task_whose_node_dies_moves_each_message_once)
 {
-    (void)state;
     open_fixture(false, "");
     uint64_t target = declare("target", "");
     publish("q", 100);
@@ -213,10 +206,9 @@ static void test_task_whose_node_dies_moves_each_message_once(void **state)
     test_receiver_expect_in_order(&f.receivers[0], 100);
 }
 
-static void test_task_survives_a_restart_and_stops_when_canceled(void **state)
+TEST(test_task_survives_a_restart_and_stops_when_canceled)
 {
     char handle[64];
-    (void)state;
     open_fixture(false, "");
     uint64_t target = declare("target", "");
     publish("q", 100);
@@ -248,9 +240,8 @@ static void test_task_survives_a_restart_and_stops_when_canceled(void **state)
     assert_int_equal(view_queue(&f.at[f.follower].session, f.queue_id)->move_task_count, 10);
 }
 
-static void test_task_without_destination_returns_each_message_to_its_origin(void **state)
+TEST(test_task_without_destination_returns_each_message_to_its_origin)
 {
-    (void)state;
     open_fixture(false, "partitions=3");
     /* The messages die again as soon as they return. */
     uint64_t a = declare("a", "ttl=0ms dead-letter-queue=q"), b = declare("b", "ttl=0ms dead-letter-queue=q");
@@ -279,10 +270,9 @@ static void test_task_without_destination_returns_each_message_to_its_origin(voi
 }
 
 /* Taking all messages of one origin first would exceed the limit on skipped ranges. */
-static void test_task_with_many_interleaved_origins_completes(void **state)
+TEST(test_task_with_many_interleaved_origins_completes)
 {
     enum { BATCHES = 17 };
-    (void)state;
     open_fixture(false, "replicas=1");
     uint64_t a = declare("a", "replicas=1");
     declare("b", "replicas=1");
@@ -318,9 +308,8 @@ static void allow(enum acl_operation operation, const char *queue)
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
-static void test_task_has_only_the_rights_of_its_user(void **state)
+TEST(test_task_has_only_the_rights_of_its_user)
 {
-    (void)state;
     open_fixture(true, "");
     declare("target", "ttl=0ms dead-letter-queue=q");
     publish("target", 1);
@@ -336,22 +325,4 @@ static void test_task_has_only_the_rights_of_its_user(void **state)
     CALL("StartMessageMoveTask", "{" SOURCE "}");
     await_status("COMPLETED");
     assert_int_equal(moved(), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_attributes_are_checked_and_visible_on_every_node, tear_down),
-        cmocka_unit_test_teardown(test_deduplication_id_needs_a_window, tear_down),
-        cmocka_unit_test_teardown(test_batch_with_only_temporary_failures_fails_as_a_whole, tear_down),
-        cmocka_unit_test_teardown(test_list_continues_on_another_node, tear_down),
-        cmocka_unit_test_teardown(test_purge_keeps_only_the_leases_of_consumers, tear_down),
-        cmocka_unit_test_teardown(test_task_whose_node_dies_moves_each_message_once, tear_down),
-        cmocka_unit_test_teardown(test_task_survives_a_restart_and_stops_when_canceled, tear_down),
-        cmocka_unit_test_teardown(test_task_without_destination_returns_each_message_to_its_origin,
-                                  tear_down),
-        cmocka_unit_test_teardown(test_task_with_many_interleaved_origins_completes, tear_down),
-        cmocka_unit_test_teardown(test_task_has_only_the_rights_of_its_user, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

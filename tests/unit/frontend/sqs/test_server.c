@@ -2,15 +2,13 @@
 #include "node/frontend/sqs/call/call.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct local_nodes cluster;
 static struct sqs_client client;
 
-static void test_invalid_request_gets_its_error(void **state)
+TEST(test_invalid_request_gets_its_error)
 {
     static const char *const cases[][3] = {
         {"Nothing", "{}", "InvalidAction"},
@@ -26,15 +24,13 @@ static void test_invalid_request_gets_its_error(void **state)
         {"PurgeQueue", "{'QueueUrl': 'http://host/0/'}", "QueueDoesNotExist"},
         {"PurgeQueue", "{'QueueUrl': 'http://host/0/q%00'}", "QueueDoesNotExist"},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_string_equal(sqs_client_call(&client, cases[i][0], "%s", cases[i][1]), cases[i][2]);
 }
 
-static void test_value_limit_ignores_text_in_strings(void **state)
+TEST(test_value_limit_ignores_text_in_strings)
 {
     static char brackets[40000];
-    (void)state;
     memset(brackets, '[', sizeof(brackets) - 1);
     assert_string_equal(
         sqs_client_call(&client, "SendMessage", "{'QueueUrl': 'q', 'MessageBody': '\\'%s'}", brackets), "");
@@ -42,9 +38,8 @@ static void test_value_limit_ignores_text_in_strings(void **state)
                         "InvalidParameterValue");
 }
 
-static void test_every_retriable_status_is_retried_by_sdks(void **state)
+TEST_WITH(test_every_retriable_status_is_retried_by_sdks, NULL, NULL)
 {
-    (void)state;
     for (int status = -1; status > -256; status--) {
         struct sqs_error error;
         sqs_error_from_status(&error, status, NULL);
@@ -61,9 +56,8 @@ static void set_invalid_host(struct sqs_client *c)
     c->request.host = "a/\xff";
 }
 
-static void test_url_with_invalid_host_names_the_advertised_one(void **state)
+TEST(test_url_with_invalid_host_names_the_advertised_one)
 {
-    (void)state;
     client.adjust = set_invalid_host;
     assert_string_equal(sqs_client_call(&client, "GetQueueUrl", "{'QueueName': 'q'}"), "");
     assert_string_equal(json_string_value(json_object_get(client.output, "QueueUrl")),
@@ -75,9 +69,8 @@ static void exhaust_response_memory(struct sqs_client *c)
     c->response.max_body_bytes = 0;
 }
 
-static void test_receive_without_response_memory_leaves_the_message(void **state)
+TEST(test_receive_without_response_memory_leaves_the_message)
 {
-    (void)state;
     client.adjust = exhaust_response_memory;
     assert_string_equal(sqs_client_call(&client, "SendMessage", "{'QueueUrl': 'q', 'MessageBody': 'm'}"), "");
     assert_string_equal(sqs_client_call(&client, "ReceiveMessage", "{'QueueUrl': 'q'}"), "RequestThrottled");
@@ -87,33 +80,19 @@ static void test_receive_without_response_memory_leaves_the_message(void **state
     assert_int_equal(json_array_size(json_object_get(client.output, "Messages")), 1);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, unit_seed(), 1, NULL);
     client = (struct sqs_client){.cluster = &cluster};
     assert_string_equal(sqs_client_call(&client, "CreateQueue", "{'QueueName': 'q'}"), "");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     sqs_client_close(&client);
     local_nodes_close(&cluster);
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_retriable_status_is_retried_by_sdks),
-        cmocka_unit_test_setup_teardown(test_invalid_request_gets_its_error, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_value_limit_ignores_text_in_strings, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_url_with_invalid_host_names_the_advertised_one, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_receive_without_response_memory_leaves_the_message, set_up,
-                                        tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_FIXTURE(set_up, tear_down);

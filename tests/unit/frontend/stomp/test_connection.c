@@ -5,10 +5,8 @@
 #include "node/service/queues/definitions/definitions.h"
 #include "proto/error.h"
 #include "tests/unit/support/protocols/stomp_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct local_nodes cluster;
 static struct stomp_client a, b;
@@ -33,9 +31,8 @@ static const struct queue_meta *queue_named(const char *name)
     return metadata_queue(cluster_metadata(cluster.nodes[0]->server.service->cluster), VHOST_DEFAULT, name);
 }
 
-static void test_address_forms_have_one_stored_form(void **state)
+TEST_WITH(test_address_forms_have_one_stored_form, NULL, NULL)
 {
-    (void)state;
     static const char *const cases[][2] = {{"a", "a"},
                                            {"queue://a", "a"},
                                            {"/queue/a", "a"},
@@ -71,9 +68,8 @@ static void test_address_forms_have_one_stored_form(void **state)
     }
 }
 
-static void test_subscription_names_do_not_collide(void **state)
+TEST_WITH(test_subscription_names_do_not_collide, NULL, NULL)
 {
-    (void)state;
     char first[QUEUE_NAME_MAX + 1], second[QUEUE_NAME_MAX + 1], name[400] = {0};
     compose_queue_name(CLIENT_SUBSCRIPTION_PREFIX, "a:b", "c", "durable", first);
     compose_queue_name(CLIENT_SUBSCRIPTION_PREFIX, "a", "b:c", "durable", second);
@@ -84,9 +80,8 @@ static void test_subscription_names_do_not_collide(void **state)
     assert_true(strlen(first) + strlen(".dead") <= QUEUE_NAME_MAX);
 }
 
-static void test_malformed_frames_end_the_connection(void **state)
+TEST(test_malformed_frames_end_the_connection)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"SEND\ndestination:a\nx:\\t\n\n", "escape"},
         {"SEND\nno colon\n\n", "colon"},
@@ -105,9 +100,8 @@ static void test_malformed_frames_end_the_connection(void **state)
     }
 }
 
-static void test_headers_that_would_have_no_effect_are_rejected(void **state)
+TEST(test_headers_that_would_have_no_effect_are_rejected)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"SEND\ndestination:a\npriority:256", "priority"},
         {"SEND\ndestination:a\nJMSXGroupID:\xFF", "UTF-8"},
@@ -123,9 +117,8 @@ static void test_headers_that_would_have_no_effect_are_rejected(void **state)
     }
 }
 
-static void test_unknown_virtual_host_is_rejected(void **state)
+TEST(test_unknown_virtual_host_is_rejected)
 {
-    (void)state;
     static const char *const servers[] = {"host:/\n",        "host:\n",    "host:localhost\n",
                                           "host:10.0.0.1\n", "host:::1\n", "host:mq.example.com\n"};
     static const char *const others[] = {"host:shop\n", "host:/shop.eu\n"};
@@ -139,9 +132,8 @@ static void test_unknown_virtual_host_is_rejected(void **state)
 }
 
 /* PHP's client copies all headers of a message into its ACK. */
-static void test_ack_with_content_length_has_no_body(void **state)
+TEST(test_ack_with_content_length_has_no_body)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:1\ndestination:copied\nack:client\n\n");
     call(&b, "SEND", "destination:copied\n\nx");
     expect_body(&a, "x");
@@ -149,9 +141,8 @@ static void test_ack_with_content_length_has_no_body(void **state)
     call(&a, "DISCONNECT", "\n");
 }
 
-static void test_cumulative_ack_covers_the_messages_of_an_aborted_transaction(void **state)
+TEST(test_cumulative_ack_covers_the_messages_of_an_aborted_transaction)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:1\ndestination:gap\nack:client\n\n");
     for (int i = 1; i <= 3; i++) {
         call(&b, "SEND", "destination:gap\n\nold");
@@ -170,9 +161,8 @@ static void test_cumulative_ack_covers_the_messages_of_an_aborted_transaction(vo
     expect_body(&b, "new");
 }
 
-static void test_abort_after_unsubscribe_waits_for_earlier_acks(void **state)
+TEST(test_abort_after_unsubscribe_waits_for_earlier_acks)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:1\ndestination:retired\nack:client-individual\n\n");
     for (int i = 1; i <= 2; i++) {
         call(&b, "SEND", "destination:retired\n\nx");
@@ -193,9 +183,8 @@ static void test_abort_after_unsubscribe_waits_for_earlier_acks(void **state)
     assert_in_range(received, 0, 1); /* The line end after the last frame. */
 }
 
-static void test_error_follows_the_earlier_receipts(void **state)
+TEST(test_error_follows_the_earlier_receipts)
 {
-    (void)state;
     call(&a, "SEND", "destination:ordered\n\n0");
     stomp_client_send(&a, "SEND\ndestination:ordered\nreceipt:1\n\n1");
     stomp_client_send(&a, "BEGIN\ntransaction:t\nreceipt:2\n\n");
@@ -206,9 +195,8 @@ static void test_error_follows_the_earlier_receipts(void **state)
     }
 }
 
-static void test_receipt_waits_for_a_quorum(void **state)
+TEST(test_receipt_waits_for_a_quorum)
 {
-    (void)state;
     call(&a, "SEND", "destination:quorum\n\nfirst");
     call(&a, "SUBSCRIBE", "id:1\ndestination:quorum\nack:client\n\n");
     expect_body(&a, "first");
@@ -225,9 +213,8 @@ static void test_receipt_waits_for_a_quorum(void **state)
     run_loop_for(cluster.env, 5000);
 }
 
-static void test_commit_after_unsubscribe_settles_the_message(void **state)
+TEST(test_commit_after_unsubscribe_settles_the_message)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:1\ndestination:late\nack:client\n\n");
     call(&b, "SEND", "destination:late\n\nfirst");
     expect_body(&a, "first");
@@ -247,9 +234,8 @@ static void expect_nothing(const struct stomp_client *c)
     assert_in_range(c->input.size, 0, 1); /* The line end after the last frame. */
 }
 
-static void test_ack_in_a_transaction_frees_the_prefetch_until_an_abort(void **state)
+TEST(test_ack_in_a_transaction_frees_the_prefetch_until_an_abort)
 {
-    (void)state;
     for (int i = 1; i <= 5; i++)
         call(&b, "SEND", "destination:window\n\n%d", i);
     call(&a, "BEGIN", "transaction:t\n\n");
@@ -273,9 +259,8 @@ static void test_ack_in_a_transaction_frees_the_prefetch_until_an_abort(void **s
     expect_body(&a, "5");
 }
 
-static void test_open_transaction_can_ack_after_unsubscribe(void **state)
+TEST(test_open_transaction_can_ack_after_unsubscribe)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:1\ndestination:after\nack:client-individual\n\n");
     for (char body[] = "1"; body[0] <= '2'; body[0]++) {
         call(&b, "SEND", "destination:after\n\n%s", body);
@@ -306,9 +291,8 @@ static void set_disks_full(bool is_full)
     run_loop_for(cluster.env, 10000); /* The nodes measure their disks. */
 }
 
-static void test_full_disk_fails_a_sender_but_not_a_consumer(void **state)
+TEST(test_full_disk_fails_a_sender_but_not_a_consumer)
 {
-    (void)state;
     call(&a, "SEND", "destination:full\n\n1");
     set_disks_full(true);
     stomp_client_send(&a, "SEND\ndestination:full\n\n2");
@@ -321,9 +305,8 @@ static void test_full_disk_fails_a_sender_but_not_a_consumer(void **state)
     expect_nothing(&b);
 }
 
-static void test_commits_that_fail_on_a_full_disk_do_not_dead_letter(void **state)
+TEST(test_commits_that_fail_on_a_full_disk_do_not_dead_letter)
 {
-    (void)state;
     call(&a, "SEND", "destination:spared\n\nm");
     set_disks_full(true);
     for (int i = 0; i < 12; i++) {
@@ -339,9 +322,8 @@ static void test_commits_that_fail_on_a_full_disk_do_not_dead_letter(void **stat
     set_disks_full(false);
 }
 
-static void test_transaction_without_memory_for_its_acks_gets_an_error(void **state)
+TEST(test_transaction_without_memory_for_its_acks_gets_an_error)
 {
-    (void)state;
     struct fair_pool *pool =
         sessions_pool(&cluster.nodes[0]->server.service->sessions, POOL_CLIENT_STATE_BYTES);
     uint64_t capacity = pool->capacity;
@@ -363,9 +345,8 @@ static void test_transaction_without_memory_for_its_acks_gets_an_error(void **st
 }
 
 /* Ten messages are five seconds' worth of each quota, of which one second and one message are a burst. */
-static void test_quotas_delay_a_sender_and_a_consumer(void **state)
+TEST(test_quotas_delay_a_sender_and_a_consumer)
 {
-    (void)state;
     struct traffic_quota *produce = &cluster.nodes[0]->server.service->sessions.quotas[QUOTA_PRODUCE];
     struct traffic_quota *fetch = &cluster.nodes[1]->server.service->sessions.quotas[QUOTA_FETCH];
     produce->default_bytes_per_s = fetch->default_bytes_per_s = 2000;
@@ -383,9 +364,8 @@ static void test_quotas_delay_a_sender_and_a_consumer(void **state)
     assert_in_range(env_now_ms(cluster.env) - sent_ms, 2500, 7000);
 }
 
-static void test_old_version_with_equal_message_ids_gets_distinct_ones(void **state)
+TEST(test_old_version_with_equal_message_ids_gets_distinct_ones)
 {
-    (void)state;
     reconnect(&a, 0, "");
     stomp_client_close(&b);
     stomp_client_open(&b, &cluster, 1, NULL);
@@ -409,9 +389,8 @@ static void on_defined(struct definition_req *req, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_host(void **state)
+TEST(test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_host)
 {
-    (void)state;
     static const char *const accepted[] = {"host:shop.eu\n",      "host:localhost\n", "host:10.0.0.1\n",
                                            "host:10.0.0.1:613\n", "host:::1\n",       "host:[fe80::1]\n"};
     static const char *const rejected[] = {"host:shop.ue\n", "host:mq.example.com\n", "host:shop:eu\n",
@@ -430,9 +409,8 @@ static void test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_
     }
 }
 
-static void test_subscription_without_its_binding_is_completed(void **state)
+TEST(test_subscription_without_its_binding_is_completed)
 {
-    (void)state;
     static const struct queue_setting attributes[] = {{"jms.destination", "topic://half"},
                                                       {"jms.no-local", "false"}};
     struct session session;
@@ -450,9 +428,8 @@ static void test_subscription_without_its_binding_is_completed(void **state)
     expect_body(&b, "x");
 }
 
-static void test_shared_subscription_with_a_consumer_is_not_replaced(void **state)
+TEST(test_shared_subscription_with_a_consumer_is_not_replaced)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:s\ndestination:/topic/one\ndurable:true\n\n");
     stomp_client_send(&b, "SUBSCRIBE\nid:s\ndestination:/topic/two\ndurable:true\n\n");
     expect_error(&b, "another topic");
@@ -461,9 +438,8 @@ static void test_shared_subscription_with_a_consumer_is_not_replaced(void **stat
 }
 
 /* Unrelated applications choose the same ids, such as sub-0. */
-static void test_equal_id_of_another_client_does_not_delete_a_subscription(void **state)
+TEST(test_equal_id_of_another_client_does_not_delete_a_subscription)
 {
-    (void)state;
     call(&a, "SUBSCRIBE", "id:sub-0\ndestination:/topic/mine\ndurable:true\n\n");
     call(&a, "UNSUBSCRIBE", "id:sub-0\n\n");
     call(&a, "SEND", "destination:/topic/mine\n\nkept");
@@ -476,9 +452,8 @@ static void test_equal_id_of_another_client_does_not_delete_a_subscription(void 
     expect_body(&a, "kept");
 }
 
-static void test_deleted_queue_ends_its_subscription_with_an_error(void **state)
+TEST(test_deleted_queue_ends_its_subscription_with_an_error)
 {
-    (void)state;
     struct client admin;
     call(&a, "SUBSCRIBE", "id:1\ndestination:/queue/deleted\n\n");
     local_nodes_connect(&cluster, 1, &admin);
@@ -515,9 +490,8 @@ static void on_bound(struct definition_req *req, int status)
 }
 
 /* The late binding stands for that of a consumer whose node fails directly afterwards. */
-static void test_late_binding_does_not_reach_a_replaced_subscription(void **state)
+TEST(test_late_binding_does_not_reach_a_replaced_subscription)
 {
-    (void)state;
     struct session session;
     struct kept_binding late = {0};
     int status = 1;
@@ -536,9 +510,8 @@ static void test_late_binding_does_not_reach_a_replaced_subscription(void **stat
     assert_int_equal(status, ERR_DEFINITION_DIFFERS);
 }
 
-static void test_temporary_destinations_count_as_client_state(void **state)
+TEST(test_temporary_destinations_count_as_client_state)
 {
-    (void)state;
     const struct fair_pool *pool =
         sessions_pool(&cluster.nodes[0]->server.service->sessions, POOL_CLIENT_STATE_BYTES);
     call(&a, "SEND", "destination:/topic/unread\n\n");
@@ -551,9 +524,8 @@ static void test_temporary_destinations_count_as_client_state(void **state)
     assert_int_equal(pool->used, 0);
 }
 
-static void test_closed_connection_leaves_no_definitions(void **state)
+TEST(test_closed_connection_leaves_no_definitions)
 {
-    (void)state;
     const struct metadata *m = cluster_metadata(cluster.nodes[0]->server.service->cluster);
     run_loop_for(cluster.env, 3000);
     size_t queues = metadata_definition_counts(m).queues;
@@ -572,17 +544,15 @@ static void test_closed_connection_leaves_no_definitions(void **state)
     assert_int_equal(metadata_definition_counts(m).queues, queues);
 }
 
-static void test_silent_client_is_disconnected(void **state)
+TEST(test_silent_client_is_disconnected)
 {
-    (void)state;
     reconnect(&a, 0, "heart-beat:10,3000\n");
     assert_string_equal(header(&a, "heart-beat"), "3000,1000");
     expect_error(&a, "heartbeats");
 }
 
-static void test_stopping_node_sends_pending_receipts(void **state)
+TEST(test_stopping_node_sends_pending_receipts)
 {
-    (void)state;
     call(&b, "SEND", "destination:stopping\n\n");
     stomp_client_send(&b, "SEND\ndestination:stopping\nreceipt:r\n\n");
     local_nodes_stop_node(&cluster, 1, true);
@@ -591,17 +561,15 @@ static void test_stopping_node_sends_pending_receipts(void **state)
     local_nodes_start_node(&cluster, 1);
 }
 
-static int open_clients(void **state)
+static int open_clients(void **)
 {
-    (void)state;
     stomp_client_open(&a, &cluster, 0, "");
     stomp_client_open(&b, &cluster, 1, "");
     return strcmp(stomp_client_receive(&a), "CONNECTED") || strcmp(stomp_client_receive(&b), "CONNECTED");
 }
 
-static int close_clients(void **state)
+static int close_clients(void **)
 {
-    (void)state;
     stomp_client_close(&a);
     stomp_client_close(&b);
     run_loop_for(cluster.env, 100); /* The next test must not find the state of these consumers. */
@@ -620,39 +588,5 @@ static int tear_down(void **state)
     return 0;
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_clients, close_clients)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_address_forms_have_one_stored_form),
-        cmocka_unit_test(test_subscription_names_do_not_collide),
-        TEST(test_malformed_frames_end_the_connection),
-        TEST(test_headers_that_would_have_no_effect_are_rejected),
-        TEST(test_unknown_virtual_host_is_rejected),
-        TEST(test_ack_with_content_length_has_no_body),
-        TEST(test_cumulative_ack_covers_the_messages_of_an_aborted_transaction),
-        TEST(test_equal_id_of_another_client_does_not_delete_a_subscription),
-        TEST(test_deleted_queue_ends_its_subscription_with_an_error),
-        TEST(test_late_binding_does_not_reach_a_replaced_subscription),
-        TEST(test_temporary_destinations_count_as_client_state),
-        TEST(test_error_follows_the_earlier_receipts),
-        TEST(test_commit_after_unsubscribe_settles_the_message),
-        TEST(test_ack_in_a_transaction_frees_the_prefetch_until_an_abort),
-        TEST(test_open_transaction_can_ack_after_unsubscribe),
-        TEST(test_old_version_with_equal_message_ids_gets_distinct_ones),
-        TEST(test_subscription_without_its_binding_is_completed),
-        TEST(test_shared_subscription_with_a_consumer_is_not_replaced),
-        TEST(test_closed_connection_leaves_no_definitions),
-        TEST(test_quotas_delay_a_sender_and_a_consumer),
-        TEST(test_silent_client_is_disconnected),
-        TEST(test_receipt_waits_for_a_quorum),
-        TEST(test_abort_after_unsubscribe_waits_for_earlier_acks),
-        TEST(test_stopping_node_sends_pending_receipts),
-        TEST(test_full_disk_fails_a_sender_but_not_a_consumer),
-        TEST(test_commits_that_fail_on_a_full_disk_do_not_dead_letter),
-        TEST(test_transaction_without_memory_for_its_acks_gets_an_error),
-        TEST(test_unknown_name_with_a_dot_is_rejected_once_it_could_mean_another_host),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
-}
+GROUP_FIXTURE(set_up, tear_down);
+TEST_FIXTURE(open_clients, close_clients);

@@ -6,9 +6,10 @@
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/stomp_client.h"
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 static struct local_nodes cluster;
 static struct stomp_client a, b, sender;
@@ -176,9 +177,8 @@ static void try_on_consumer(const struct instruction *row)
     call(&a, "UNSUBSCRIBE", "id:1\n%s:%s\n\n", row->name, t->value);
 }
 
-static void test_every_instruction_is_obeyed_or_rejected(void **state)
+TEST(test_every_instruction_is_obeyed_or_rejected)
 {
-    (void)state;
     for (const struct instruction *row = instructions; row->name != NULL; row++) {
         print_message("%s\n", row->name);
         if (row->effect == EFFECT_REJECTED || row->effect == EFFECT_REJECTED_IF_SET)
@@ -190,9 +190,8 @@ static void test_every_instruction_is_obeyed_or_rejected(void **state)
     }
 }
 
-static void test_every_instruction_is_in_the_reference(void **state)
+TEST(test_every_instruction_is_in_the_reference)
 {
-    (void)state;
     static char page[128 * 1024];
     char quoted[64];
     FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/messages.md", "r");
@@ -207,9 +206,8 @@ static void test_every_instruction_is_in_the_reference(void **state)
 
 /* ---- other behaviour ---- */
 
-static void test_topic_rejects_a_duplicate_id(void **state)
+TEST(test_topic_rejects_a_duplicate_id)
 {
-    (void)state;
     begin_case("topic");
     subscribe(&a, "\n");
     start(&sender, "SEND", "_AMQ_DUPL_ID:x\n\n1");
@@ -217,9 +215,8 @@ static void test_topic_rejects_a_duplicate_id(void **state)
     expect_bodies(&a, "");
 }
 
-static void test_duplicate_id_is_selected_and_delivered(void **state)
+TEST(test_duplicate_id_is_selected_and_delivered)
 {
-    (void)state;
     begin_case("queue");
     subscribe(&a, "selector:_AMQ_DUPL_ID = 'x'\n\n");
     publish("_AMQ_DUPL_ID:x\n\n1");
@@ -227,9 +224,8 @@ static void test_duplicate_id_is_selected_and_delivered(void **state)
     assert_string_equal(header(&a, "_AMQ_DUPL_ID"), "x");
 }
 
-static void test_duplicate_id_fails_its_entire_transaction(void **state)
+TEST(test_duplicate_id_fails_its_entire_transaction)
 {
-    (void)state;
     begin_case("queue");
     subscribe(&a, "\n");
     for (int i = 0; i < 2; i++) {
@@ -275,9 +271,8 @@ static void await_call(void **data)
     *data = NULL;
 }
 
-static void test_purge_spares_x_delay_only_behind_a_delayed_exchange(void **state)
+TEST(test_purge_spares_x_delay_only_behind_a_delayed_exchange)
 {
-    (void)state;
     struct definition_req req = {0};
     struct inspect_req purge = {0};
     struct session session;
@@ -307,9 +302,8 @@ static void test_purge_spares_x_delay_only_behind_a_delayed_exchange(void **stat
     expect_bodies(&a, "1");
 }
 
-static void test_queue_of_a_topic_subscribes_when_it_is_created(void **state)
+TEST(test_queue_of_a_topic_subscribes_when_it_is_created)
 {
-    (void)state;
     static const char *const queues[] = {"Consumer.A.VirtualTopic.t", "Consumer.B.VirtualTopic.t",
                                          "/topic/VirtualTopic.t\\c\\cC"};
     begin_case("queue");
@@ -326,9 +320,8 @@ static void test_queue_of_a_topic_subscribes_when_it_is_created(void **state)
     }
 }
 
-static void test_selector_sees_the_headers_that_a_browser_shows(void **state)
+TEST(test_selector_sees_the_headers_that_a_browser_shows)
 {
-    (void)state;
     begin_case("queue");
     declare(to + strlen("/queue/"), "4");
     for (int i = 0; i < 6; i++)
@@ -348,18 +341,16 @@ static void test_selector_sees_the_headers_that_a_browser_shows(void **state)
     }
 }
 
-static void test_selector_of_a_topic_sees_what_the_node_adds(void **state)
+TEST(test_selector_of_a_topic_sees_what_the_node_adds)
 {
-    (void)state;
     begin_case("topic");
     subscribe(&a, "selector:JMSTimestamp > 0 AND JMSXGroupID = 'g' AND JMSMessageID IS NOT NULL\n\n");
     publish("flotilla-key:g\n\n1");
     expect_bodies(&a, "1");
 }
 
-static void test_frozen_subscriber_gets_an_error_and_delays_a_sender_briefly(void **state)
+TEST(test_frozen_subscriber_gets_an_error_and_delays_a_sender_briefly)
 {
-    (void)state;
     for (uint64_t idle_ms = 0; idle_ms <= 4000; idle_ms += 4000) { /* The second time, the link has broken. */
         begin_case("topic");
         subscribe(&a, "\n");
@@ -380,9 +371,8 @@ static void test_frozen_subscriber_gets_an_error_and_delays_a_sender_briefly(voi
     }
 }
 
-static void test_subscriber_survives_a_short_stall(void **state)
+TEST(test_subscriber_survives_a_short_stall)
 {
-    (void)state;
     begin_case("topic");
     subscribe(&a, "\n");
     sim_host_freeze(cluster.hosts[1]);
@@ -408,9 +398,8 @@ static uint64_t begin_with_reply_queue(void)
 }
 
 /* The reports are those of a sender whose messages wait because of back-pressure. */
-static void test_stalled_queue_survives_a_short_pause_of_its_node(void **state)
+TEST(test_stalled_queue_survives_a_short_pause_of_its_node)
 {
-    (void)state;
     const uint64_t id = begin_with_reply_queue();
     struct queue_router *r = service()->queue_router;
     bool was_silent = false;
@@ -429,9 +418,8 @@ static void test_stalled_queue_survives_a_short_pause_of_its_node(void **state)
     expect_bodies(&a, "1");
 }
 
-static void test_frozen_requester_gets_an_error_and_delays_its_reply_briefly(void **state)
+TEST(test_frozen_requester_gets_an_error_and_delays_its_reply_briefly)
 {
-    (void)state;
     for (int is_transacted = 0; is_transacted <= 1; is_transacted++) {
         begin_with_reply_queue();
         call(&sender, "BEGIN", "transaction:t\n\n");
@@ -453,9 +441,8 @@ static void test_frozen_requester_gets_an_error_and_delays_its_reply_briefly(voi
     }
 }
 
-static void test_temporary_queue_drops_the_duplicate_of_a_transaction(void **state)
+TEST(test_temporary_queue_drops_the_duplicate_of_a_transaction)
 {
-    (void)state;
     begin_with_reply_queue();
     for (int i = 0; i < 2; i++) {
         call(&sender, "BEGIN", "transaction:t\n\n");
@@ -465,9 +452,8 @@ static void test_temporary_queue_drops_the_duplicate_of_a_transaction(void **sta
     expect_bodies(&a, "1");
 }
 
-static void test_transaction_that_could_be_repeated_in_part_is_rejected(void **state)
+TEST(test_transaction_that_could_be_repeated_in_part_is_rejected)
 {
-    (void)state;
     begin_with_reply_queue();
     call(&sender, "BEGIN", "transaction:t\n\n");
     publish("transaction:t\n_AMQ_DUPL_ID:x\n\n1");
@@ -477,9 +463,8 @@ static void test_transaction_that_could_be_repeated_in_part_is_rejected(void **s
     expect_bodies(&a, "");
 }
 
-static void test_queue_of_a_topic_never_exists_without_its_binding(void **state)
+TEST(test_queue_of_a_topic_never_exists_without_its_binding)
 {
-    (void)state;
     static const char *const queues[] = {"Consumer.A.VirtualTopic.u", "/topic/u\\c\\cD"};
     begin_case("queue");
     const struct metadata *m = cluster_metadata(service()->cluster);
@@ -511,25 +496,4 @@ static int tear_down(void **state)
     return local_nodes_tear_down(state);
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_instruction_is_obeyed_or_rejected),
-        cmocka_unit_test(test_every_instruction_is_in_the_reference),
-        cmocka_unit_test(test_topic_rejects_a_duplicate_id),
-        cmocka_unit_test(test_duplicate_id_is_selected_and_delivered),
-        cmocka_unit_test(test_duplicate_id_fails_its_entire_transaction),
-        cmocka_unit_test(test_purge_spares_x_delay_only_behind_a_delayed_exchange),
-        cmocka_unit_test(test_queue_of_a_topic_subscribes_when_it_is_created),
-        cmocka_unit_test(test_selector_sees_the_headers_that_a_browser_shows),
-        cmocka_unit_test(test_selector_of_a_topic_sees_what_the_node_adds),
-        cmocka_unit_test(test_frozen_subscriber_gets_an_error_and_delays_a_sender_briefly),
-        cmocka_unit_test(test_subscriber_survives_a_short_stall),
-        cmocka_unit_test(test_stalled_queue_survives_a_short_pause_of_its_node),
-        cmocka_unit_test(test_frozen_requester_gets_an_error_and_delays_its_reply_briefly),
-        cmocka_unit_test(test_temporary_queue_drops_the_duplicate_of_a_transaction),
-        cmocka_unit_test(test_transaction_that_could_be_repeated_in_part_is_rejected),
-        cmocka_unit_test(test_queue_of_a_topic_never_exists_without_its_binding),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
-}
+GROUP_FIXTURE(set_up, tear_down);

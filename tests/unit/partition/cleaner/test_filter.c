@@ -3,11 +3,9 @@
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "tests/unit/seed.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { OFFSETS_MAX = 4000, PRODUCERS = 3, NO_KEY = -1, NO_PRODUCER = -1, LARGE_MAP = 1 << 20 };
 
@@ -314,9 +312,8 @@ static unsigned clean_random_log(uint64_t seed, size_t map_bytes, struct bytes *
     return passes;
 }
 
-static void test_filter_with_any_map_size_matches_model(void **state)
+TEST(test_filter_with_any_map_size_matches_model)
 {
-    (void)state;
     unsigned extra_passes = 0;
     for (uint64_t seed = unit_seed(), end = seed + 40; seed < end; seed++) {
         struct bytes large = {0}, small = {0};
@@ -330,9 +327,8 @@ static void test_filter_with_any_map_size_matches_model(void **state)
     assert_true(extra_passes > 0);
 }
 
-static void test_tombstone_stays_until_horizon_and_later_record(void **state)
+TEST(test_tombstone_stays_until_horizon_and_later_record)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_record(log, 1, false, NO_PRODUCER);
     add_record(log, 1, true, NO_PRODUCER);
@@ -347,9 +343,8 @@ static void test_tombstone_stays_until_horizon_and_later_record(void **state)
     log_destroy(log);
 }
 
-static void test_last_batch_without_keys_stays_empty(void **state)
+TEST(test_last_batch_without_keys_stays_empty)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_record(log, NO_KEY, false, NO_PRODUCER);
     add_record(log, NO_KEY, false, NO_PRODUCER);
@@ -362,9 +357,8 @@ static void test_last_batch_without_keys_stays_empty(void **state)
     log_destroy(log);
 }
 
-static void test_marker_below_horizon_stays_while_its_transaction_has_records(void **state)
+TEST(test_marker_below_horizon_stays_while_its_transaction_has_records)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_record(log, 1, false, 0);
     end_transaction(log, 0, true);
@@ -392,9 +386,8 @@ static void add_undecodable(struct test_log *log, int key)
     log->end_offset++;
 }
 
-static void test_undecodable_batch_stays_and_supersedes_nothing(void **state)
+TEST(test_undecodable_batch_stays_and_supersedes_nothing)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_record(log, 1, false, NO_PRODUCER);
     add_undecodable(log, 1);
@@ -405,9 +398,8 @@ static void test_undecodable_batch_stays_and_supersedes_nothing(void **state)
     log_destroy(log);
 }
 
-static void test_tombstone_after_undecodable_batch_stays_below_horizon(void **state)
+TEST(test_tombstone_after_undecodable_batch_stays_below_horizon)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_undecodable(log, 1);
     add_record(log, 1, true, NO_PRODUCER);
@@ -454,9 +446,8 @@ static void add_incompressible(struct test_log *log, uint32_t size)
     free(value);
 }
 
-static void test_batch_that_recompresses_above_size_limit_is_thinned_uncompressed(void **state)
+TEST(test_batch_that_recompresses_above_size_limit_is_thinned_uncompressed)
 {
-    (void)state;
     struct test_log *log = log_create();
     add_incompressible(log, BATCH_MAX_SIZE - 100);
     add_record(log, 1, true, NO_PRODUCER);
@@ -471,9 +462,8 @@ static void test_batch_that_recompresses_above_size_limit_is_thinned_uncompresse
     log_destroy(log);
 }
 
-static void test_tombstone_after_batch_that_would_not_fit_uncompressed_stays(void **state)
+TEST(test_tombstone_after_batch_that_would_not_fit_uncompressed_stays)
 {
-    (void)state;
     struct test_log *log = log_create();
     struct batch_builder builder;
     void *zeros = memory_zalloc(BATCH_MAX_SIZE);
@@ -495,9 +485,8 @@ static void test_tombstone_after_batch_that_would_not_fit_uncompressed_stays(voi
     log_destroy(log);
 }
 
-static void test_key_map_grows_with_its_keys_within_limit(void **state)
+TEST(test_key_map_grows_with_its_keys_within_limit)
 {
-    (void)state;
     enum { LIMIT = 1 << 20 };
     struct key_map map;
     int key = 0;
@@ -513,20 +502,4 @@ static void test_key_map_grows_with_its_keys_within_limit(void **state)
         assert_true(key_map_put(&map, &i, sizeof i, key)); /* A full map still updates its keys. */
     }
     key_map_close(&map);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_filter_with_any_map_size_matches_model),
-        cmocka_unit_test(test_tombstone_stays_until_horizon_and_later_record),
-        cmocka_unit_test(test_last_batch_without_keys_stays_empty),
-        cmocka_unit_test(test_marker_below_horizon_stays_while_its_transaction_has_records),
-        cmocka_unit_test(test_undecodable_batch_stays_and_supersedes_nothing),
-        cmocka_unit_test(test_batch_that_recompresses_above_size_limit_is_thinned_uncompressed),
-        cmocka_unit_test(test_tombstone_after_batch_that_would_not_fit_uncompressed_stays),
-        cmocka_unit_test(test_key_map_grows_with_its_keys_within_limit),
-        cmocka_unit_test(test_tombstone_after_undecodable_batch_stays_below_horizon),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,10 +2,8 @@
 #include "node/consensus/raft_group.h"
 #include "node/partition/cleaner/policy.h"
 #include "proto/error.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { HOUR = 3600 * 1000, DAY = 24 * HOUR, SEGMENTS = 4 };
 
@@ -17,9 +15,8 @@ static struct policy_input input;
 static struct offset_set skips;
 static int64_t clock_error_ms;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     for (int64_t i = 0; i < SEGMENTS; i++)
         segments[i] = (struct log_segment_summary){100 * i, 100 * (i + 1), 1000, i * HOUR, (i + 1) * HOUR, 0};
     clock_error_ms = 0;
@@ -29,6 +26,8 @@ static int set_up(void **state)
         &config, &compaction, segments, SEGMENTS, .now_ms = 4 * HOUR, .limit_offset = 400, .skips = &skips};
     return 0;
 }
+
+TEST_FIXTURE(set_up, NULL);
 
 /* Applies the next command, if there is one, and returns the state after a trip through a snapshot. */
 static struct compaction decide(void)
@@ -42,9 +41,8 @@ static struct compaction decide(void)
     return compaction;
 }
 
-static void test_target_excludes_active_segment_until_segment_ms(void **state)
+TEST(test_target_excludes_active_segment_until_segment_ms)
 {
-    (void)state;
     config.min_dirty_ratio = 0;
     assert_int_equal(decide().target_offset, 300);
     assert_false(policy_decide(&input, &(struct batch_compact){0}));
@@ -52,9 +50,8 @@ static void test_target_excludes_active_segment_until_segment_ms(void **state)
     assert_int_equal(decide().target_offset, 400);
 }
 
-static void test_target_stops_at_limit_and_min_lag(void **state)
+TEST(test_target_stops_at_limit_and_min_lag)
 {
-    (void)state;
     config.min_dirty_ratio = 0;
     input.limit_offset = 150;
     assert_int_equal(decide().target_offset, 150);
@@ -63,9 +60,8 @@ static void test_target_stops_at_limit_and_min_lag(void **state)
     assert_int_equal(decide().target_offset, 200);
 }
 
-static void test_target_waits_for_dirty_ratio_unless_max_lag_has_passed(void **state)
+TEST(test_target_waits_for_dirty_ratio_unless_max_lag_has_passed)
 {
-    (void)state;
     compaction.target_offset = 200;
     assert_int_equal(decide().target_offset, 200);
     config.max_compaction_lag_ms = 2 * HOUR + 1;
@@ -76,9 +72,8 @@ static void test_target_waits_for_dirty_ratio_unless_max_lag_has_passed(void **s
     assert_int_equal(decide().target_offset, 400);
 }
 
-static void test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty(void **state)
+TEST(test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty)
 {
-    (void)state;
     const int64_t skipped = INT64_C(1) << 46;
     offset_set_add(&skips, 10, 10 + skipped);
     segments[1].base_offset = segments[0].end_offset += skipped;
@@ -89,9 +84,8 @@ static void test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty(void *
     offset_set_clear(&skips);
 }
 
-static void test_target_of_idle_partition_reaches_end_despite_dirty_ratio(void **state)
+TEST(test_target_of_idle_partition_reaches_end_despite_dirty_ratio)
 {
-    (void)state;
     compaction.target_offset = 390;
     input.now_ms = 7 * DAY + 4 * HOUR - 1;
     assert_int_equal(decide().target_offset, 390);
@@ -99,7 +93,7 @@ static void test_target_of_idle_partition_reaches_end_despite_dirty_ratio(void *
     assert_int_equal(decide().target_offset, 400);
 }
 
-static void test_target_with_wrong_wall_clock_advances_on_time(void **state)
+TEST(test_target_with_wrong_wall_clock_advances_on_time)
 {
     const CMUnitTestFunction tests[] = {test_target_excludes_active_segment_until_segment_ms,
                                         test_target_waits_for_dirty_ratio_unless_max_lag_has_passed,
@@ -115,15 +109,14 @@ static void test_target_with_wrong_wall_clock_advances_on_time(void **state)
     }
 }
 
-static void test_target_after_clock_correction_does_not_wait_for_the_wrong_time(void **state)
+TEST(test_target_after_clock_correction_does_not_wait_for_the_wrong_time)
 {
     segments[SEGMENTS - 1].created_ms += INT64_C(30) * DAY;
     test_target_of_idle_partition_reaches_end_despite_dirty_ratio(state);
 }
 
-static void test_target_with_future_timestamps_follows_time_in_log(void **state)
+TEST(test_target_with_future_timestamps_follows_time_in_log)
 {
-    (void)state;
     for (int64_t i = 0; i < SEGMENTS; i++) {
         segments[i].max_timestamp_ms = INT64_MAX;
         segments[i].held_ms = (SEGMENTS - 1 - i) * HOUR;
@@ -141,9 +134,8 @@ static void test_target_with_future_timestamps_follows_time_in_log(void **state)
     assert_int_equal(decide().target_offset, 400);
 }
 
-static void test_horizon_waits_for_all_replicas_and_then_for_delete_retention(void **state)
+TEST(test_horizon_waits_for_all_replicas_and_then_for_delete_retention)
 {
-    (void)state;
     compaction.target_offset = 400;
     input.now_ms = 10 * DAY;
     assert_int_equal(decide().checkpoint_count, 0);
@@ -159,9 +151,8 @@ static void test_horizon_waits_for_all_replicas_and_then_for_delete_retention(vo
     assert_int_equal(compaction.checkpoint_count, 0);
 }
 
-static void test_horizon_of_busy_partition_lags_by_little_more_than_delete_retention(void **state)
+TEST(test_horizon_of_busy_partition_lags_by_little_more_than_delete_retention)
 {
-    (void)state;
     compaction.target_offset = 400;
     for (int64_t hour = 1; hour <= 400; hour++) {
         input.now_ms = hour * HOUR;
@@ -172,9 +163,8 @@ static void test_horizon_of_busy_partition_lags_by_little_more_than_delete_reten
     }
 }
 
-static void test_untrusted_clock_lets_nothing_age(void **state)
+TEST(test_untrusted_clock_lets_nothing_age)
 {
-    (void)state;
     compaction = (struct compaction){.target_offset = 300, .checkpoints = {{100, 0}}, .checkpoint_count = 1};
     config.delete_retention_ms = 0;
     config.max_compaction_lag_ms = 1;
@@ -183,9 +173,8 @@ static void test_untrusted_clock_lets_nothing_age(void **state)
     assert_false(policy_decide(&input, &(struct batch_compact){0}));
 }
 
-static void test_state_after_loss_of_records_ends_with_log(void **state)
+TEST(test_state_after_loss_of_records_ends_with_log)
 {
-    (void)state;
     compaction = (struct compaction){400, 100, {{200, 5}, {300, 6}}, 2, 0};
     compaction_truncate(&compaction, 250);
     assert_int_equal(compaction.target_offset, 250);
@@ -194,9 +183,8 @@ static void test_state_after_loss_of_records_ends_with_log(void **state)
     assert_int_equal(compaction_checkpoint_offset(&compaction), 50);
 }
 
-static void test_invalid_state_or_command_is_rejected(void **state)
+TEST(test_invalid_state_or_command_is_rejected)
 {
-    (void)state;
     struct compaction_encoder encoder;
     const struct compaction invalid[] = {{.target_offset = 1, .horizon_offset = 2},
                                          {9, 0, {{5, 0}, {4, 0}}, 2, 1}};
@@ -217,11 +205,10 @@ static void test_invalid_state_or_command_is_rejected(void **state)
     }
 }
 
-static void test_horizon_and_checkpoints_start_over_after_a_restore(void **state)
+TEST(test_horizon_and_checkpoints_start_over_after_a_restore)
 {
     enum { TERM = 7, RESTORED_TERM = TERM + RAFT_GROUP_TAKEOVER_TERM_GAP };
     struct compaction_encoder encoder;
-    (void)state;
     compaction_apply(&compaction, &(struct batch_compact){300, 100, 200, HOUR, TERM});
     assert_int_equal(compaction_decode(&compaction, compaction_encode(&compaction, &encoder)), 0);
     assert_int_equal(compaction_in_term(&compaction, RESTORED_TERM - 1).horizon_offset, 100);
@@ -233,27 +220,4 @@ static void test_horizon_and_checkpoints_start_over_after_a_restore(void **state
     assert_int_equal(compaction.horizon_offset, 0);
     assert_int_equal(compaction.checkpoint_count, 1);
     assert_int_equal(compaction.checkpoints[0].time_ms, DAY);
-}
-
-#define TEST(function) cmocka_unit_test_setup(function, set_up)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_target_excludes_active_segment_until_segment_ms),
-        TEST(test_target_stops_at_limit_and_min_lag),
-        TEST(test_target_after_a_skip_leaves_the_rest_of_its_segment_dirty),
-        TEST(test_target_waits_for_dirty_ratio_unless_max_lag_has_passed),
-        TEST(test_target_of_idle_partition_reaches_end_despite_dirty_ratio),
-        TEST(test_target_with_wrong_wall_clock_advances_on_time),
-        TEST(test_target_after_clock_correction_does_not_wait_for_the_wrong_time),
-        TEST(test_target_with_future_timestamps_follows_time_in_log),
-        TEST(test_horizon_waits_for_all_replicas_and_then_for_delete_retention),
-        TEST(test_horizon_of_busy_partition_lags_by_little_more_than_delete_retention),
-        TEST(test_untrusted_clock_lets_nothing_age),
-        TEST(test_state_after_loss_of_records_ends_with_log),
-        TEST(test_horizon_and_checkpoints_start_over_after_a_restore),
-        TEST(test_invalid_state_or_command_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

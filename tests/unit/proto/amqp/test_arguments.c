@@ -1,7 +1,8 @@
 /* Tests the translation of the flags and arguments of queue.declare. */
 #include "proto/amqp/arguments.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 #define TEXT(literal)                                                                                        \
     {                                                                                                        \
@@ -19,9 +20,8 @@ static struct amqp_queue_plan plan_of(struct amqp_method declare)
     return plan;
 }
 
-static void test_arguments_become_valid_settings(void **state)
+TEST(test_arguments_become_valid_settings)
 {
-    (void)state;
     static const struct {
         struct amqp_text arguments;
         const char *settings; /* A bar follows the settings that the client gave. */
@@ -57,9 +57,8 @@ static void test_arguments_become_valid_settings(void **state)
     }
 }
 
-static void test_queue_is_transient_only_if_it_ends_by_itself(void **state)
+TEST(test_queue_is_transient_only_if_it_ends_by_itself)
 {
-    (void)state;
     static const struct {
         struct amqp_method declare;
         bool is_transient;
@@ -77,9 +76,8 @@ static void test_queue_is_transient_only_if_it_ends_by_itself(void **state)
 }
 
 /* The metadata log stores these bytes, so they must not change. */
-static void test_declaration_is_independent_of_order_and_integer_width(void **state)
+TEST(test_declaration_is_independent_of_order_and_integer_width)
 {
-    (void)state;
     static const struct amqp_text expected = TEXT("\x09"
                                                   "exclusiveS\0\0\0\5false"
                                                   "\7durableS\0\0\0\5false"
@@ -102,14 +100,4 @@ static void test_declaration_is_independent_of_order_and_integer_width(void **st
         assert_memory_equal(plan.declaration.data + expected.size, hints.data, hints.size);
         amqp_queue_plan_close(&plan);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_arguments_become_valid_settings),
-        cmocka_unit_test(test_queue_is_transient_only_if_it_ends_by_itself),
-        cmocka_unit_test(test_declaration_is_independent_of_order_and_integer_width),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

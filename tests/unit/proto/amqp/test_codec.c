@@ -2,7 +2,8 @@
 #include "proto/amqp/content.h"
 #include "proto/amqp/method.h"
 #include "proto/error.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 #define TEXT(literal) ((struct amqp_text){literal, sizeof(literal) - 1})
 
@@ -14,9 +15,8 @@ static struct amqp_text payload_of(const struct bytes *out)
     return frame.payload;
 }
 
-static void test_method_has_the_layout_of_the_specification(void **state)
+TEST(test_method_has_the_layout_of_the_specification)
 {
-    (void)state;
     const struct amqp_text expected = TEXT("\1\0\5\0\0\0\x10"
                                            "\0\x32\0\x0A"
                                            "\0\0"
@@ -36,9 +36,8 @@ static void test_method_has_the_layout_of_the_specification(void **state)
     bytes_close(&out);
 }
 
-static void test_every_method_decodes_only_at_its_exact_size(void **state)
+TEST(test_every_method_decodes_only_at_its_exact_size)
 {
-    (void)state;
     struct bytes out = {0};
     struct amqp_method m;
     for (enum amqp_method_kind kind = 1; kind < AMQP_METHOD_KINDS; kind++) {
@@ -55,9 +54,8 @@ static void test_every_method_decodes_only_at_its_exact_size(void **state)
     bytes_close(&out);
 }
 
-static void test_table_with_bad_type_length_or_depth_is_invalid(void **state)
+TEST(test_table_with_bad_type_length_or_depth_is_invalid)
 {
-    (void)state;
     assert_true(amqp_table_is_valid(TEXT("\1as\0\1"
                                          "\0A\0\0\0\2t\1")));
     assert_false(amqp_table_is_valid(TEXT("\1aU\0\1")));
@@ -77,9 +75,8 @@ static void test_table_with_bad_type_length_or_depth_is_invalid(void **state)
     }
 }
 
-static void test_text_form_covers_exactly_the_range_of_each_type(void **state)
+TEST(test_text_form_covers_exactly_the_range_of_each_type)
 {
-    (void)state;
     static const struct {
         char type;
         const char *valid, *invalid;
@@ -107,9 +104,8 @@ static void test_text_form_covers_exactly_the_range_of_each_type(void **state)
     }
 }
 
-static void test_content_header_keeps_empty_apart_from_absent(void **state)
+TEST(test_content_header_keeps_empty_apart_from_absent)
 {
-    (void)state;
     const struct amqp_text expected = TEXT("\0\x3C\0\0"
                                            "\0\0\0\0\0\0\0\3"
                                            "\xA8\0"
@@ -128,16 +124,4 @@ static void test_content_header_keeps_empty_apart_from_absent(void **state)
     for (size_t size = 0; size < expected.size; size++)
         assert_false(amqp_content_decode((struct amqp_text){expected.data, size}, &content));
     bytes_close(&out);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_method_has_the_layout_of_the_specification),
-        cmocka_unit_test(test_every_method_decodes_only_at_its_exact_size),
-        cmocka_unit_test(test_table_with_bad_type_length_or_depth_is_invalid),
-        cmocka_unit_test(test_text_form_covers_exactly_the_range_of_each_type),
-        cmocka_unit_test(test_content_header_keeps_empty_apart_from_absent),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,8 @@
 /* Tests the conversion between AMQP messages and records. */
 #include "proto/amqp/message.h"
 #include "proto/amqp/x_death.h"
-#include "tests/unit/proto/helper_cmocka.h"
+
+#include "tests/runner/c_test.h"
 
 #define TEXT(literal)                                                                                        \
     {                                                                                                        \
@@ -16,22 +17,22 @@ static struct amqp_import import;
 static struct bytes frame, scratch, table;
 static struct amqp_content exported;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     amqp_import_init(&import);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     amqp_import_close(&import);
     bytes_close(&frame);
     bytes_close(&scratch);
     bytes_close(&table);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void export(const struct record *record)
 {
@@ -72,9 +73,8 @@ static void assert_exported_table(struct amqp_text expected)
     assert_memory_equal(exported.properties[AMQP_HEADERS].data, expected.data, expected.size);
 }
 
-static void test_properties_become_plain_headers_and_return(void **state)
+TEST(test_properties_become_plain_headers_and_return)
 {
-    (void)state;
     assert_round_trip(&(struct amqp_content){
         .properties = {TEXT("text/plain"), TEXT(""), TEXT("\1aS\0\0\0\1x"), TEXT("\2"), TEXT("\0"), TEXT("c"),
                        TEXT("r"), TEXT("007"), TEXT("m"), TEXT("\0\0\0\0\0\0\1\0"), TEXT("t"), TEXT("u"),
@@ -89,9 +89,8 @@ static void test_properties_become_plain_headers_and_return(void **state)
     assert_non_null(import.record.value);
 }
 
-static void test_table_returns_byte_for_byte(void **state)
+TEST(test_table_returns_byte_for_byte)
 {
-    (void)state;
     static const struct amqp_text tables[] = {
         {0},
         TEXT(""),
@@ -131,9 +130,8 @@ static void test_table_returns_byte_for_byte(void **state)
     assert_int_equal(import.record.key_size, 1);
 }
 
-static void test_header_frame_of_largest_size_returns_complete(void **state)
+TEST(test_header_frame_of_largest_size_returns_complete)
 {
-    (void)state;
     static const char filler[AMQP_FRAME_MIN_SIZE];
     amqp_put_field(&table, amqp_text_of("a"),
                    (struct amqp_value){AMQP_STRING, {filler, AMQP_FRAME_MIN_SIZE - 33}});
@@ -141,9 +139,8 @@ static void test_header_frame_of_largest_size_returns_complete(void **state)
     assert_int_equal(frame.size, AMQP_FRAME_MIN_SIZE);
 }
 
-static void test_x_death_becomes_history_and_returns(void **state)
+TEST(test_x_death_becomes_history_and_returns)
 {
-    (void)state;
     const struct death death = {"work", DEATH_EXPIRED, 3, 5000, "x", {"k"}, 1, 30};
     size_t array = amqp_nested_begin(&table, AMQP_X_DEATH, AMQP_ARRAY);
     amqp_put_death(&table, &death);
@@ -154,9 +151,8 @@ static void test_x_death_becomes_history_and_returns(void **state)
                   "queue=work&reason=expired&count=3&time=5000&exchange=x&routing-key=k&original-ttl=30");
 }
 
-static void test_mapped_headers_of_client_are_skipped(void **state)
+TEST(test_mapped_headers_of_client_are_skipped)
 {
-    (void)state;
     amqp_put_string_field(&table, HEADER_USER, "admin");
     amqp_put_string_field(&table, HEADER_TYPES, "l");
     amqp_put_number_field(&table, HEADER_DUE, AMQP_INT64, 5);
@@ -170,9 +166,8 @@ static void test_mapped_headers_of_client_are_skipped(void **state)
     assert_stored(HEADER_DUE, "5");
 }
 
-static void test_wrong_types_of_foreign_record_fall_back_to_strings(void **state)
+TEST(test_wrong_types_of_foreign_record_fall_back_to_strings)
 {
-    (void)state;
     static const struct record_header types[] = {HEADER(HEADER_TYPES, "l"), HEADER(HEADER_TYPES, "Fl"),
                                                  HEADER(HEADER_TYPES, "?p"), HEADER(HEADER_TYPES, "lll")};
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
@@ -189,9 +184,8 @@ static void test_wrong_types_of_foreign_record_fall_back_to_strings(void **state
     }
 }
 
-static void test_oversized_headers_of_foreign_record_are_counted_and_left_out(void **state)
+TEST(test_oversized_headers_of_foreign_record_are_counted_and_left_out)
 {
-    (void)state;
     static const char large[AMQP_FRAME_MIN_SIZE];
     const unsigned char *bytes = (const unsigned char *)large;
     const struct record_header headers[] = {
@@ -200,20 +194,4 @@ static void test_oversized_headers_of_foreign_record_are_counted_and_left_out(vo
     amqp_put_string_field(&table, "a", "");
     amqp_put_number_field(&table, AMQP_HEADER_OMITTED, AMQP_INT64, 3);
     assert_exported_table((struct amqp_text){(char *)table.data, table.size});
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_properties_become_plain_headers_and_return),
-        TEST(test_table_returns_byte_for_byte),
-        TEST(test_header_frame_of_largest_size_returns_complete),
-        TEST(test_x_death_becomes_history_and_returns),
-        TEST(test_mapped_headers_of_client_are_skipped),
-        TEST(test_wrong_types_of_foreign_record_fall_back_to_strings),
-        TEST(test_oversized_headers_of_foreign_record_are_counted_and_left_out),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,10 +2,11 @@
  * targets of each key and the precedence of overflow are those of RabbitMQ 4.2. */
 #include "proto/amqp/json.h"
 #include "proto/amqp/policy.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "tests/runner/c_test.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define QUORUM          "'x-queue-type': 'quorum'"
@@ -44,7 +45,7 @@ static json_t *import(const char *definition, bool is_operator)
     return body;
 }
 
-static void test_definitions_are_translated_and_read_back_unchanged(void **state)
+TEST(test_definitions_are_translated_and_read_back_unchanged)
 {
     static const char *const cases[][3] = {
         {"'message-ttl': 5, 'max-length': 0", "queues,exchanges", "'ttl': '5ms', 'max-length': '0'"},
@@ -67,7 +68,6 @@ static void test_definitions_are_translated_and_read_back_unchanged(void **state
          "'backoff-on': 'released', 'backoff-min': '9ms', 'backoff-max': '9ms', 'backoff': 'linear', "
          "'jitter': '0', 'amqp-nack': 'released'"},
     };
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         json_t *body = import(cases[i][0], false), *original = policy_of(cases[i][0]);
         assert_non_null(body);
@@ -81,9 +81,8 @@ static void test_definitions_are_translated_and_read_back_unchanged(void **state
     }
 }
 
-static void test_edited_policy_shows_its_new_value_and_its_hints(void **state)
+TEST(test_edited_policy_shows_its_new_value_and_its_hints)
 {
-    (void)state;
     json_t *body = import("'queue-mode': 'lazy', 'message-ttl': 5", false);
     json_object_set_new(json_object_get(body, "settings"), "ttl", json_string("1s"));
     json_t *exported = rabbitmq_policy_export(body), *cap = import("'message-ttl': 9, 'expires': 3", true);
@@ -128,11 +127,10 @@ static json_t *import_key(const char *key)
 }
 
 /* Flotilla's interfaces edit the settings and the targets, and keep or drop the spelling. */
-static void test_every_key_keeps_its_effect_through_every_edit(void **state)
+TEST(test_every_key_keeps_its_effect_through_every_edit)
 {
     const char *key, *name;
     json_t *value;
-    (void)state;
     for (size_t i = 0; (key = rabbitmq_policy_key(i)) != NULL; i++) {
         json_t *body = import_key(key);
         assert_survives_round_trip(body);
@@ -156,13 +154,12 @@ static void test_every_key_keeps_its_effect_through_every_edit(void **state)
     }
 }
 
-static void test_written_back_policy_selects_the_same_queues(void **state)
+TEST(test_written_back_policy_selects_the_same_queues)
 {
     static const char *const cases[] = {"'apply_to': 'queues', 'settings': {'max-attempts': '5'}",
                                         "'apply_to': 'queues', 'settings': {'max-bytes': '5'}",
                                         "'apply_to': 'queues', 'settings': {'backoff-min': '5ms'}",
                                         "'apply_to': 'classic-queues,streams', 'settings': {}"};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         json_t *body = parse("{%s}", cases[i]);
         assert_survives_round_trip(body);
@@ -170,12 +167,11 @@ static void test_written_back_policy_selects_the_same_queues(void **state)
     }
 }
 
-static void test_written_back_policy_implies_as_much_as_before(void **state)
+TEST(test_written_back_policy_implies_as_much_as_before)
 {
     static const char *const cases[] = {
         "'settings': {'max-attempts': '5'}", "'settings': {'max-attempts': '5'}, 'implies': false",
         "'settings': {'backoff-min': '5ms'}", "'settings': {'backoff-min': '5ms'}, 'implies': false"};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         json_t *body = parse("{%s}", cases[i]), *read = rabbitmq_policy_export(body);
         json_t *written = rabbitmq_policy_import(read, false, &rejection);
@@ -187,14 +183,13 @@ static void test_written_back_policy_implies_as_much_as_before(void **state)
     }
 }
 
-static void test_every_argument_changes_a_setting(void **state)
+TEST(test_every_argument_changes_a_setting)
 {
     static const char *const values[] = {
         "17",    "true", "'7D'", "'quorum'", "'returned'", "'reject-publish'", "'at-least-once'",
         "'key'", "'id'"};
     static const char *const others[] = {"", ", 'x-dead-letter-exchange': 'e'", ", 'x-queue-type': 'stream'"};
     const char *name;
-    (void)state;
     for (size_t i = 0; (name = amqp_queue_argument(i)) != NULL; i++) {
         bool has_effect = strcmp(name, "x-stream-filter-size-bytes") == 0; /* Filters are exact. */
         for (size_t k = 0; !has_effect && k < COUNT_OF(values) * COUNT_OF(others); k++) {
@@ -218,13 +213,12 @@ static void test_every_argument_changes_a_setting(void **state)
     }
 }
 
-static void test_altered_queue_differs_from_its_declaration(void **state)
+TEST(test_altered_queue_differs_from_its_declaration)
 {
     struct amqp_queue_plan plan = {0};
     struct amqp_argument_error error;
     struct queue_settings own;
     json_t *queue = parse("{'arguments': {%s}}", QUORUM ", 'x-max-length': 5, 'x-delayed-retry-min': 5");
-    (void)state;
     assert_true(amqp_plan_queue_json(&plan, queue, &error));
     assert_int_equal(queue_settings_parse(&own, plan.settings, plan.setting_count, NULL), 0);
     own.max_length = 6;
@@ -236,7 +230,7 @@ static void test_altered_queue_differs_from_its_declaration(void **state)
     amqp_queue_plan_close(&plan);
 }
 
-static void test_definitions_that_cannot_be_honoured_are_rejected(void **state)
+TEST(test_definitions_that_cannot_be_honoured_are_rejected)
 {
     static const char *const cases[][2] = {{"", "at least one key"},
                                            {"'federation-upstream-set': 'all'", "needs federation"},
@@ -247,7 +241,6 @@ static void test_definitions_that_cannot_be_honoured_are_rejected(void **state)
                                            {"'target-group-size': 5", "more than three replicas"},
                                            {"'flotilla-partitions': '2'", "is fixed"},
                                            {"'flotilla-webhook-url': 'http://a'", "belongs to one queue"}};
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++)
         if (import(cases[i][0], false) != NULL || strstr(rejection.message, cases[i][1]) == NULL)
             fail_msg("%s: %s", cases[i][0], rejection.message);
@@ -291,7 +284,7 @@ static void assert_settings(const struct queue_settings *actual, const char *exp
     json_decref(object);
 }
 
-static void test_arguments_and_policies_combine_as_in_rabbitmq(void **state)
+TEST(test_arguments_and_policies_combine_as_in_rabbitmq)
 {
     /* Each row has the arguments, the policy, the operator policy and the result. */
     static const char *const cases[][4] = {
@@ -315,7 +308,6 @@ static void test_arguments_and_policies_combine_as_in_rabbitmq(void **state)
         {"", "'overflow': 'drop-head'", "'overflow': 'reject-publish'", "'overflow': 'reject-publish'"},
         {QUORUM, "'delayed-retry-min': 600000", "", "'backoff-on': 'all', 'backoff-max': '10m'"},
     };
-    (void)state;
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct amqp_queue_plan plan = {0};
         struct amqp_argument_error error;
@@ -338,20 +330,4 @@ static void test_arguments_and_policies_combine_as_in_rabbitmq(void **state)
         json_decref(queue);
         amqp_queue_plan_close(&plan);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_definitions_are_translated_and_read_back_unchanged),
-        cmocka_unit_test(test_edited_policy_shows_its_new_value_and_its_hints),
-        cmocka_unit_test(test_every_key_keeps_its_effect_through_every_edit),
-        cmocka_unit_test(test_written_back_policy_selects_the_same_queues),
-        cmocka_unit_test(test_written_back_policy_implies_as_much_as_before),
-        cmocka_unit_test(test_every_argument_changes_a_setting),
-        cmocka_unit_test(test_altered_queue_differs_from_its_declaration),
-        cmocka_unit_test(test_definitions_that_cannot_be_honoured_are_rejected),
-        cmocka_unit_test(test_arguments_and_policies_combine_as_in_rabbitmq),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,9 +5,8 @@
 #include "tests/unit/queue/dispatch/fixture.h"
 #include <stdio.h>
 
-static void test_sticky_keys_survive_new_consumers_and_elections(void **state)
+TEST(test_sticky_keys_survive_new_consumers_and_elections)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=10");
     consume(r, 1, NULL, KEY_AFFINITY_STICKY, 10);
     publish(r, "xx");
@@ -55,9 +54,8 @@ static void visit_keys(struct rig *r, unsigned first, unsigned end, uint8_t *hol
     }
 }
 
-static void test_sticky_keys_beyond_the_table_keep_their_consumers(void **state)
+TEST(test_sticky_keys_beyond_the_table_keep_their_consumers)
 {
-    (void)state;
     enum { KEYS = 20000, RECENT = KEYS - 2000 };
     static uint8_t before[KEYS], after[KEYS];
     struct rig *r = rig_start("");
@@ -79,9 +77,8 @@ static void test_sticky_keys_beyond_the_table_keep_their_consumers(void **state)
     rig_stop(r);
 }
 
-static void test_leases_from_before_the_affinity_keep_their_keys(void **state)
+TEST(test_leases_from_before_the_affinity_keep_their_keys)
 {
-    (void)state;
     struct rig *r = rig_start("");
     rig_consume(r, 1, 3);
     publish(r, "xry");
@@ -99,9 +96,8 @@ static void test_leases_from_before_the_affinity_keep_their_keys(void **state)
     rig_stop(r);
 }
 
-static void test_back_off_holds_back_only_its_key(void **state)
+TEST(test_back_off_holds_back_only_its_key)
 {
-    (void)state;
     struct rig *r = rig_start("key-affinity=sticky;backoff-min=100ms;jitter=0");
     rig_consume(r, 1, 10);
     publish(r, "x");
@@ -113,9 +109,8 @@ static void test_back_off_holds_back_only_its_key(void **state)
     rig_stop(r);
 }
 
-static void test_messages_without_a_key_cost_no_state(void **state)
+TEST(test_messages_without_a_key_cost_no_state)
 {
-    (void)state;
     struct rig *r = rig_start("");
     consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1000);
     publish_blue(r, 1, 0);
@@ -124,9 +119,8 @@ static void test_messages_without_a_key_cost_no_state(void **state)
     rig_stop(r);
 }
 
-static void test_balanced_key_moves_only_after_its_leases(void **state)
+TEST(test_balanced_key_moves_only_after_its_leases)
 {
-    (void)state;
     static const char keys[] = "ABCDEFGHIJKLMNOP";
     struct rig *r = rig_start("");
     consume(r, 1, NULL, KEY_AFFINITY_BALANCED, 100);
@@ -154,9 +148,8 @@ static const Flotilla__QueueResult *take(struct rig *r)
     return rig_await(r);
 }
 
-static void test_takes_cannot_break_affinity(void **state)
+TEST(test_takes_cannot_break_affinity)
 {
-    (void)state;
     struct rig *r = rig_start("");
     consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
     publish(r, "xyx");
@@ -171,9 +164,8 @@ static void test_takes_cannot_break_affinity(void **state)
     rig_stop(r);
 }
 
-static void test_take_passes_the_keys_of_an_idle_consumer(void **state)
+TEST(test_take_passes_the_keys_of_an_idle_consumer)
 {
-    (void)state;
     static const char *const queues[] = {"priorities=10", "order=key"};
     for (size_t i = 0; i < 2; i++) {
         struct rig *r = rig_start(queues[i]);
@@ -197,9 +189,8 @@ static void test_take_passes_the_keys_of_an_idle_consumer(void **state)
     }
 }
 
-static void test_prepared_lease_keeps_its_key_until_the_marker(void **state)
+TEST(test_prepared_lease_keeps_its_key_until_the_marker)
 {
-    (void)state;
     for (int commits = 0; commits < 2; commits++) {
         struct rig *r = rig_start("");
         consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
@@ -223,9 +214,8 @@ static void test_prepared_lease_keeps_its_key_until_the_marker(void **state)
     }
 }
 
-static void test_keys_that_wait_for_a_slow_consumer_fill_the_state(void **state)
+TEST(test_keys_that_wait_for_a_slow_consumer_fill_the_state)
 {
-    (void)state;
     struct rig *r = rig_start("");
     consume(r, 1, NULL, KEY_AFFINITY_STICKY, 1);
     for (unsigned i = 0; i < 33; i++) {
@@ -245,9 +235,8 @@ static void test_keys_that_wait_for_a_slow_consumer_fill_the_state(void **state)
 
 /* The timer fills the state with messages of x, which wait for offset 2. Offset 1 precedes that, and is not
  * open either. */
-static void test_full_state_still_delivers_the_messages_that_the_open_ones_await(void **state)
+TEST(test_full_state_still_delivers_the_messages_that_the_open_ones_await)
 {
-    (void)state;
     struct rig *r = rig_start("key-affinity=sticky;backoff-min=1s;jitter=0;max-length=1000");
     limit_override(leader_of(r)->log->env, LIMIT_PARTITION_RANGES, 8); /* 32 messages. */
     rig_consume(r, 1, 100);
@@ -266,9 +255,8 @@ static void test_full_state_still_delivers_the_messages_that_the_open_ones_await
 }
 
 /* A leader of another version must find the same entries and choose the same consumers. */
-static void test_hashes_have_their_stored_values(void **state)
+TEST(test_hashes_have_their_stored_values)
 {
-    (void)state;
     struct rig *r = rig_start("");
     consume(r, 1, "color IS NULL", KEY_AFFINITY_STICKY, 10);
     publish(r, "x");
@@ -284,23 +272,4 @@ static void test_hashes_have_their_stored_values(void **state)
     assert_received(r, 2, "0-2 4-5 7");
     assert_non_null(range_set_at(&rig_committed_state(r)->assignments, INT64_C(0x13f3127bb4d84edd)));
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sticky_keys_survive_new_consumers_and_elections),
-        cmocka_unit_test(test_sticky_keys_beyond_the_table_keep_their_consumers),
-        cmocka_unit_test(test_leases_from_before_the_affinity_keep_their_keys),
-        cmocka_unit_test(test_back_off_holds_back_only_its_key),
-        cmocka_unit_test(test_messages_without_a_key_cost_no_state),
-        cmocka_unit_test(test_balanced_key_moves_only_after_its_leases),
-        cmocka_unit_test(test_takes_cannot_break_affinity),
-        cmocka_unit_test(test_take_passes_the_keys_of_an_idle_consumer),
-        cmocka_unit_test(test_prepared_lease_keeps_its_key_until_the_marker),
-        cmocka_unit_test(test_keys_that_wait_for_a_slow_consumer_fill_the_state),
-        cmocka_unit_test(test_full_state_still_delivers_the_messages_that_the_open_ones_await),
-        cmocka_unit_test(test_hashes_have_their_stored_values),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,9 +14,8 @@ static void fail_over(struct rig *r, uint64_t holder)
     rig_credit(r, holder, 10);
 }
 
-static void test_failover_has_one_active_consumer_also_after_an_election(void **state)
+TEST(test_failover_has_one_active_consumer_also_after_an_election)
 {
-    (void)state;
     char roles[] = "--";
     struct rig *r = rig_start("");
     r->on_frame = note_role;
@@ -54,9 +53,8 @@ static void spread(struct rig *r, uint64_t holder, bool is_returning)
     assert_received(r, holder, "");
 }
 
-static void test_spread_moves_a_partition_only_when_the_consumers_change(void **state)
+TEST(test_spread_moves_a_partition_only_when_the_consumers_change)
 {
-    (void)state;
     char roles[] = "---";
     struct rig *r = rig_start("");
     r->on_frame = note_role;
@@ -75,13 +73,4 @@ static void test_spread_moves_a_partition_only_when_the_consumers_change(void **
     assert_received(r, 3, "");
     assert_string_equal(roles, "ssA");
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_failover_has_one_active_consumer_also_after_an_election),
-        cmocka_unit_test(test_spread_moves_a_partition_only_when_the_consumers_change),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

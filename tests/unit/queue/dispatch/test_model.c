@@ -177,9 +177,8 @@ static const char *run_history(uint64_t seed, enum sabotage sabotage)
     return finish_history(r, &m);
 }
 
-static void test_random_histories_agree_with_the_model(void **state)
+TEST(test_random_histories_agree_with_the_model)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 18; seed++) {
         const char *violation = run_history(seed, SABOTAGE_NONE);
         if (violation != NULL)
@@ -231,22 +230,12 @@ static const char *run_changing_consumer(uint64_t seed, enum sabotage sabotage)
     return finish_history(r, &m);
 }
 
-static void test_delays_follow_a_changing_consumer(void **state)
+TEST(test_delays_follow_a_changing_consumer)
 {
-    (void)state;
     for (uint64_t seed = 0; seed < 6; seed++) {
         const char *violation = run_changing_consumer(seed, SABOTAGE_NONE);
         if (violation != NULL)
             fail_msg("seed %u: %s", (unsigned)seed, violation);
     }
     assert_non_null(run_changing_consumer(0, SABOTAGE_IGNORED_DELAY_REORDERS));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_histories_agree_with_the_model),
-        cmocka_unit_test(test_delays_follow_a_changing_consumer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -131,9 +131,8 @@ static int count_failures(const char *profile, const struct shape *s, enum retur
 
 #define ATTACHED "topic=t;start=earliest;"
 
-static void test_each_profile_sends_a_message_back_after_its_failures(void **state)
+TEST(test_each_profile_sends_a_message_back_after_its_failures)
 {
-    (void)state;
     /* The definitions are as 1.0.0-rc.1 has stored them. */
     static const struct {
         const char *definition;
@@ -203,9 +202,8 @@ static const struct shape shapes[] = {
      .uses_takes = true},
 };
 
-static void test_poison_lets_the_rest_pass_in_every_shape_and_way(void **state)
+TEST(test_poison_lets_the_rest_pass_in_every_shape_and_way)
 {
-    (void)state;
     const char *const profiles[] = {"max-attempts=none", "max-attempts=none;amqp-type=quorum"};
     for (const struct shape *s = shapes; s < shapes + sizeof shapes / sizeof shapes[0]; s++) {
         for (enum return_way way = 0; way < RETURN_WAYS; way++)
@@ -220,9 +218,8 @@ static void test_poison_lets_the_rest_pass_in_every_shape_and_way(void **state)
     }
 }
 
-static void test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones(void **state)
+TEST(test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones)
 {
-    (void)state;
     for (int selects = 0; selects < 2; selects++) {
         const struct shape s = {.selector = selects ? "color = 'red'" : NULL};
         struct rig *r = rig_start("max-attempts=none;backoff-on=none;priorities=2");
@@ -242,9 +239,8 @@ static void test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones(vo
 }
 
 /* The search of consumer 2 has parked offset 2 for consumer 1, and then comes to the poison. */
-static void test_poison_does_not_pass_the_parked_messages_of_its_consumer(void **state)
+TEST(test_poison_does_not_pass_the_parked_messages_of_its_consumer)
 {
-    (void)state;
     struct rig *r = rig_start("max-attempts=none;backoff-on=none;amqp-type=quorum;key-affinity=sticky");
     rig_publish(r, 1, MESSAGE(.key = "poison"));
     rig_publish(r, 2, MESSAGE(.key = "good"));
@@ -259,9 +255,8 @@ static void test_poison_does_not_pass_the_parked_messages_of_its_consumer(void *
     rig_stop(r);
 }
 
-static void test_poison_that_yields_keeps_no_returned_message_behind_lower_ones(void **state)
+TEST(test_poison_that_yields_keeps_no_returned_message_behind_lower_ones)
 {
-    (void)state;
     const struct shape s = {0};
     struct rig *r = rig_start("max-attempts=none;backoff-on=none;priorities=2;amqp-type=quorum");
     rig_publish(r, 2, MESSAGE(.priority = "1"));
@@ -279,9 +274,8 @@ static void test_poison_that_yields_keeps_no_returned_message_behind_lower_ones(
     rig_stop(r);
 }
 
-static void test_message_that_a_node_gives_back_stays_at_the_front(void **state)
+TEST(test_message_that_a_node_gives_back_stays_at_the_front)
 {
-    (void)state;
     const struct shape plain = {0};
     struct rig *r = rig_start("max-attempts=none;amqp-type=quorum");
     publish(r, "rr");
@@ -291,9 +285,8 @@ static void test_message_that_a_node_gives_back_stays_at_the_front(void **state)
     rig_stop(r);
 }
 
-static void test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass(void **state)
+TEST(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass)
 {
-    (void)state;
     enum { POISONS = 1100 };
     struct rig *r = rig_start("max-attempts=none;amqp-type=quorum;backoff-on=none");
     rig_publish(r, POISONS, MESSAGE(0));
@@ -307,9 +300,8 @@ static void test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pa
     rig_stop(r);
 }
 
-static void test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue(void **state)
+TEST(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue)
 {
-    (void)state;
     for (int is_classic = 0; is_classic < 2; is_classic++) {
         struct rig *r = rig_start(is_classic ? "single-active-consumer=true;amqp-type=classic"
                                              : "single-active-consumer=true;amqp-type=quorum");
@@ -325,9 +317,8 @@ static void test_higher_priority_replaces_the_active_consumer_except_in_a_classi
     }
 }
 
-static void test_poll_and_single_active_consumer_pass_each_other_only_in_a_classic_queue(void **state)
+TEST(test_poll_and_single_active_consumer_pass_each_other_only_in_a_classic_queue)
 {
-    (void)state;
     const char *const settings[] = {"single-active-consumer=true;amqp-type=classic",
                                     "single-active-consumer=true;amqp-type=classic;order=key",
                                     "single-active-consumer=true;amqp-type=quorum"};
@@ -348,20 +339,4 @@ static void test_poll_and_single_active_consumer_pass_each_other_only_in_a_class
         assert_received(r, 3, "");
         rig_stop(r);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_profile_sends_a_message_back_after_its_failures),
-        cmocka_unit_test(test_poison_lets_the_rest_pass_in_every_shape_and_way),
-        cmocka_unit_test(test_poison_that_yields_keeps_no_urgent_message_behind_lower_ones),
-        cmocka_unit_test(test_poison_does_not_pass_the_parked_messages_of_its_consumer),
-        cmocka_unit_test(test_poison_that_yields_keeps_no_returned_message_behind_lower_ones),
-        cmocka_unit_test(test_message_that_a_node_gives_back_stays_at_the_front),
-        cmocka_unit_test(test_poisons_beyond_the_window_of_the_timer_let_a_delayed_message_pass),
-        cmocka_unit_test(test_higher_priority_replaces_the_active_consumer_except_in_a_classic_queue),
-        cmocka_unit_test(test_poll_and_single_active_consumer_pass_each_other_only_in_a_classic_queue),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -65,9 +65,8 @@ static unsigned run_within_rate(struct world *w, unsigned rate, unsigned duratio
     return delivered(w) - counts[0];
 }
 
-static void test_idle_partitions_save_no_burst_and_take_turns(void **state)
+TEST(test_idle_partitions_save_no_burst_and_take_turns)
 {
-    (void)state;
     struct world *w = start(1, "");
     fill(w, 0, 5, NULL);
     world_run(w, 13000);
@@ -78,9 +77,8 @@ static void test_idle_partitions_save_no_burst_and_take_turns(void **state)
     world_stop(w);
 }
 
-static void test_backlog_in_any_partitions_gets_the_whole_rate(void **state)
+TEST(test_backlog_in_any_partitions_gets_the_whole_rate)
 {
-    (void)state;
     for (unsigned rate = 10; rate <= 10000; rate *= 10)
         for (unsigned first = 0; first <= LAST; first += LAST) {
             struct world *w = start(rate, "");
@@ -92,9 +90,8 @@ static void test_backlog_in_any_partitions_gets_the_whole_rate(void **state)
         }
 }
 
-static void test_highest_priority_of_all_partitions_gets_the_tokens(void **state)
+TEST(test_highest_priority_of_all_partitions_gets_the_tokens)
 {
-    (void)state;
     struct world *w = start(100, ";priorities=2");
     fill(w, 0, 100, "0");
     consume_all(w);
@@ -106,9 +103,8 @@ static void test_highest_priority_of_all_partitions_gets_the_tokens(void **state
     world_stop(w);
 }
 
-static void test_elections_and_lost_frames_add_no_burst(void **state)
+TEST(test_elections_and_lost_frames_add_no_burst)
 {
-    (void)state;
     struct world *w = start(2, "");
     w->loss_percent = 5;
     fill(w, 0, 20, NULL);
@@ -123,9 +119,8 @@ static void test_elections_and_lost_frames_add_no_burst(void **state)
     world_stop(w);
 }
 
-static void test_partitions_without_a_lender_use_their_shares_in_turn(void **state)
+TEST(test_partitions_without_a_lender_use_their_shares_in_turn)
 {
-    (void)state;
     for (unsigned rate = 2; rate <= 2000; rate *= 1000) {
         struct world *w = start(rate, "");
         fill(w, 1, rate + 5, NULL);
@@ -141,9 +136,8 @@ static void test_partitions_without_a_lender_use_their_shares_in_turn(void **sta
 }
 
 /* A poll that finds no token leaves its request with the lender. */
-static void test_rare_polls_get_the_tokens_that_earlier_polls_have_requested(void **state)
+TEST(test_rare_polls_get_the_tokens_that_earlier_polls_have_requested)
 {
-    (void)state;
     struct world *w = start(1, "");
     fill(w, 0, 5, NULL);
     for (unsigned i = 0; i < PARTITIONS; i++)
@@ -160,9 +154,8 @@ static void test_rare_polls_get_the_tokens_that_earlier_polls_have_requested(voi
     world_stop(w);
 }
 
-static void test_message_without_a_lifetime_waits_for_the_lender(void **state)
+TEST(test_message_without_a_lifetime_waits_for_the_lender)
 {
-    (void)state;
     struct world *w = start(1, ";ttl=0;dead-letter=drop");
     consume_all(w);
     for (unsigned i = 0; i < 2; i++) {
@@ -171,18 +164,4 @@ static void test_message_without_a_lifetime_waits_for_the_lender(void **state)
         assert_int_equal(rig_describe(partition(w, LAST))->expired, i);
     }
     world_stop(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_idle_partitions_save_no_burst_and_take_turns),
-        cmocka_unit_test(test_backlog_in_any_partitions_gets_the_whole_rate),
-        cmocka_unit_test(test_highest_priority_of_all_partitions_gets_the_tokens),
-        cmocka_unit_test(test_elections_and_lost_frames_add_no_burst),
-        cmocka_unit_test(test_partitions_without_a_lender_use_their_shares_in_turn),
-        cmocka_unit_test(test_rare_polls_get_the_tokens_that_earlier_polls_have_requested),
-        cmocka_unit_test(test_message_without_a_lifetime_waits_for_the_lender),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,9 +3,8 @@
 #include "proto/marker.h"
 #include "tests/unit/queue/dispatch/fixture.h"
 
-static void test_quorum_queue_redelivers_in_the_order_of_return(void **state)
+TEST(test_quorum_queue_redelivers_in_the_order_of_return)
 {
-    (void)state;
     struct rig *r = rig_start("amqp-type=quorum;backoff-min=10ms;jitter=0");
     consume(r, 1, NULL, KEY_AFFINITY_NONE, 2);
     publish(r, "xy");
@@ -19,9 +18,8 @@ static void test_quorum_queue_redelivers_in_the_order_of_return(void **state)
     rig_stop(r);
 }
 
-static void test_consumers_of_a_dead_node_return_messages_oldest_first(void **state)
+TEST(test_consumers_of_a_dead_node_return_messages_oldest_first)
 {
-    (void)state;
     for (int elects = 0; elects < 2; elects++) {
         struct rig *r = rig_start("amqp-type=quorum");
         publish(r, "xy");
@@ -41,9 +39,8 @@ static void test_consumers_of_a_dead_node_return_messages_oldest_first(void **st
     }
 }
 
-static void test_order_of_a_key_precedes_the_order_of_return(void **state)
+TEST(test_order_of_a_key_precedes_the_order_of_return)
 {
-    (void)state;
     struct rig *r = rig_start("topic=t;start=earliest;rules=redelivers-in-order;backoff-min=10ms;jitter=0");
     consume(r, 1, NULL, KEY_AFFINITY_STICKY, 2);
     publish(r, "xx");
@@ -57,9 +54,8 @@ static void test_order_of_a_key_precedes_the_order_of_return(void **state)
     rig_stop(r);
 }
 
-static void test_first_sticky_key_starts_with_its_message_at_the_back(void **state)
+TEST(test_first_sticky_key_starts_with_its_message_at_the_back)
 {
-    (void)state;
     struct rig *r = rig_start("amqp-type=quorum;max-attempts=none");
     consume(r, 1, NULL, KEY_AFFINITY_NONE, 1);
     publish(r, "xyx");
@@ -72,9 +68,8 @@ static void test_first_sticky_key_starts_with_its_message_at_the_back(void **sta
     rig_stop(r);
 }
 
-static void test_acknowledgement_of_any_delivery_spares_a_prepared_lease(void **state)
+TEST(test_acknowledgement_of_any_delivery_spares_a_prepared_lease)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish(r, "xy");
     rig_consume(r, 1, 2);
@@ -93,16 +88,4 @@ static void test_acknowledgement_of_any_delivery_spares_a_prepared_lease(void **
     assert_int_equal(leader_before_marker(leader_of(r), &(struct marker){.producer_epoch = 1}), 1);
     assert_received(r, 2, "0#2");
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_quorum_queue_redelivers_in_the_order_of_return),
-        cmocka_unit_test(test_consumers_of_a_dead_node_return_messages_oldest_first),
-        cmocka_unit_test(test_order_of_a_key_precedes_the_order_of_return),
-        cmocka_unit_test(test_first_sticky_key_starts_with_its_message_at_the_back),
-        cmocka_unit_test(test_acknowledgement_of_any_delivery_spares_a_prepared_lease),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,9 +6,8 @@
 #include <malloc.h>
 #include <stdio.h>
 
-static void test_selector_leaves_other_messages_unchanged_and_in_order(void **state)
+TEST(test_selector_leaves_other_messages_unchanged_and_in_order)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish(r, "brbbrb");
     consume(r, 1, RED, 0, 10);
@@ -21,9 +20,8 @@ static void test_selector_leaves_other_messages_unchanged_and_in_order(void **st
     rig_stop(r);
 }
 
-static void test_selector_gets_a_message_that_returns_behind_its_search(void **state)
+TEST(test_selector_gets_a_message_that_returns_behind_its_search)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish(r, "rbr");
     rig_consume(r, 2, 2);
@@ -35,9 +33,8 @@ static void test_selector_gets_a_message_that_returns_behind_its_search(void **s
     rig_stop(r);
 }
 
-static void test_poll_waits_for_a_match_behind_a_large_backlog(void **state)
+TEST(test_poll_waits_for_a_match_behind_a_large_backlog)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=10;default-priority=4");
     publish_blue(r, 300, 0);
     publish(r, "r");
@@ -58,9 +55,8 @@ static void test_poll_waits_for_a_match_behind_a_large_backlog(void **state)
 }
 
 /* Each claim used to pass its offer on to the next waiter, whose record then evicted its own. */
-static void test_claim_keeps_its_offer_while_its_record_is_read_again(void **state)
+TEST(test_claim_keeps_its_offer_while_its_record_is_read_again)
 {
-    (void)state;
     struct rig *r = rig_start(NULL);
     record_budget_destroy(r->runtime.records);
     r->runtime.records = record_budget_create(1); /* The cache keeps only one batch. */
@@ -85,9 +81,8 @@ static void test_claim_keeps_its_offer_while_its_record_is_read_again(void **sta
     rig_stop(r);
 }
 
-static void test_later_requesters_do_not_read_the_backlog_again(void **state)
+TEST(test_later_requesters_do_not_read_the_backlog_again)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish_blue(r, 50, 0);
     for (unsigned i = 0; i < 3; i++) {
@@ -109,9 +104,8 @@ static void test_later_requesters_do_not_read_the_backlog_again(void **state)
     rig_stop(r);
 }
 
-static void test_unwanted_message_does_not_stop_the_cursor(void **state)
+TEST(test_unwanted_message_does_not_stop_the_cursor)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish(r, "brrr");
     consume(r, 1, RED, 0, 10);
@@ -121,9 +115,8 @@ static void test_unwanted_message_does_not_stop_the_cursor(void **state)
     rig_stop(r);
 }
 
-static void test_selector_respects_priorities_delays_and_expiry(void **state)
+TEST(test_selector_respects_priorities_delays_and_expiry)
 {
-    (void)state;
     struct rig *r = rig_start("priorities=3;dead-letter=drop");
     publish(r, "br");
     rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 100));
@@ -138,9 +131,8 @@ static void test_selector_respects_priorities_delays_and_expiry(void **state)
     rig_stop(r);
 }
 
-static void test_selector_finds_a_due_message_beyond_the_window_of_the_timer(void **state)
+TEST(test_selector_finds_a_due_message_beyond_the_window_of_the_timer)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish_blue(r, 3, 100);
     rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 200));
@@ -150,9 +142,8 @@ static void test_selector_finds_a_due_message_beyond_the_window_of_the_timer(voi
     rig_stop(r);
 }
 
-static void test_selector_keeps_order_by_key(void **state)
+TEST(test_selector_keeps_order_by_key)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     rig_stage(r, MESSAGE(.key = "k", .color = "blue"));
     rig_stage(r, MESSAGE(.key = "k", .color = "red"));
@@ -167,9 +158,8 @@ static void test_selector_keeps_order_by_key(void **state)
     rig_stop(r);
 }
 
-static void test_match_beyond_the_reach_of_order_by_key_fills_the_state(void **state)
+TEST(test_match_beyond_the_reach_of_order_by_key_fills_the_state)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     publish_blue(r, 66, 0);
     rig_publish(r, 1, MESSAGE(.key = "k", .color = "red"));
@@ -185,9 +175,8 @@ static void test_match_beyond_the_reach_of_order_by_key_fills_the_state(void **s
     rig_stop(r);
 }
 
-static void test_selector_that_a_half_full_pool_stops_gets_an_error(void **state)
+TEST(test_selector_that_a_half_full_pool_stops_gets_an_error)
 {
-    (void)state;
     struct rig *r = rig_start("order=key");
     limit_override(r->env, LIMIT_PARTITION_RANGES, 2000);
     for (unsigned i = 0; i < 600; i++) {
@@ -202,9 +191,8 @@ static void test_selector_that_a_half_full_pool_stops_gets_an_error(void **state
     rig_stop(r);
 }
 
-static void test_selector_that_unwanted_messages_stop_gets_an_error(void **state)
+TEST(test_selector_that_unwanted_messages_stop_gets_an_error)
 {
-    (void)state;
     enum { RED_MESSAGES = 34000 };
     struct rig *r = rig_start("");
     for (unsigned i = 1; i <= RED_MESSAGES; i++) {
@@ -233,9 +221,8 @@ static size_t heap_bytes(void)
     return info.uordblks + info.hblkhd;
 }
 
-static void test_selectors_share_one_limit_on_their_candidates(void **state)
+TEST(test_selectors_share_one_limit_on_their_candidates)
 {
-    (void)state;
     enum { RETURNED = 30000, LAST = RIG_HOLDERS - 1 };
     struct rig *r = rig_start("backoff-min=0");
     publish_blue(r, 2 * RETURNED / 1000, 0);
@@ -260,9 +247,8 @@ static void test_selectors_share_one_limit_on_their_candidates(void **state)
     rig_stop(r);
 }
 
-static void test_credit_of_a_selector_does_not_raise_the_length_limit(void **state)
+TEST(test_credit_of_a_selector_does_not_raise_the_length_limit)
 {
-    (void)state;
     struct rig *r = rig_start("max-length=1;overflow=reject-publish");
     consume(r, 1, RED, 0, 10);
     rig_run(r, 5);
@@ -271,9 +257,8 @@ static void test_credit_of_a_selector_does_not_raise_the_length_limit(void **sta
     rig_stop(r);
 }
 
-static void test_selector_in_a_full_pool_keeps_capacity_for_its_matches(void **state)
+TEST(test_selector_in_a_full_pool_keeps_capacity_for_its_matches)
 {
-    (void)state;
     struct rig *r = rig_start("");
     r->ranges += limit_configure(r->env, LIMIT_OPEN_RANGES, 100000); /* Other logs have them. */
     publish_blue(r, 2, 0);
@@ -284,9 +269,8 @@ static void test_selector_in_a_full_pool_keeps_capacity_for_its_matches(void **s
     rig_stop(r);
 }
 
-static void test_selector_whose_capacity_unwanted_messages_hold_gets_an_error(void **state)
+TEST(test_selector_whose_capacity_unwanted_messages_hold_gets_an_error)
 {
-    (void)state;
     struct rig *r = rig_start("");
     publish_blue(r, 2, 0);
     rig_publish(r, 1, MESSAGE(.color = "red"));
@@ -301,27 +285,4 @@ static void test_selector_whose_capacity_unwanted_messages_hold_gets_an_error(vo
     assert_int_equal(rig_describe(r)->consumers, 1);
     r->ranges -= 100000;
     rig_stop(r);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_selector_leaves_other_messages_unchanged_and_in_order),
-        cmocka_unit_test(test_selector_gets_a_message_that_returns_behind_its_search),
-        cmocka_unit_test(test_poll_waits_for_a_match_behind_a_large_backlog),
-        cmocka_unit_test(test_claim_keeps_its_offer_while_its_record_is_read_again),
-        cmocka_unit_test(test_later_requesters_do_not_read_the_backlog_again),
-        cmocka_unit_test(test_unwanted_message_does_not_stop_the_cursor),
-        cmocka_unit_test(test_selector_respects_priorities_delays_and_expiry),
-        cmocka_unit_test(test_selector_finds_a_due_message_beyond_the_window_of_the_timer),
-        cmocka_unit_test(test_selector_keeps_order_by_key),
-        cmocka_unit_test(test_match_beyond_the_reach_of_order_by_key_fills_the_state),
-        cmocka_unit_test(test_selector_that_a_half_full_pool_stops_gets_an_error),
-        cmocka_unit_test(test_selector_that_unwanted_messages_stop_gets_an_error),
-        cmocka_unit_test(test_selectors_share_one_limit_on_their_candidates),
-        cmocka_unit_test(test_credit_of_a_selector_does_not_raise_the_length_limit),
-        cmocka_unit_test(test_selector_in_a_full_pool_keeps_capacity_for_its_matches),
-        cmocka_unit_test(test_selector_whose_capacity_unwanted_messages_hold_gets_an_error),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

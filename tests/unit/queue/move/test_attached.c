@@ -15,6 +15,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void create_pair(struct world *w, const char *settings)
 {
     world_create_queue(w, "q", settings);
@@ -35,7 +37,7 @@ static void fail_over(struct world *w, const char *queue)
     rig_elect(r, next);
 }
 
-static void test_dead_letters_for_attached_queue_wait_for_its_inbox_and_leave_the_topic_alone(void **state)
+TEST(test_dead_letters_for_attached_queue_wait_for_its_inbox_and_leave_the_topic_alone)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -53,7 +55,7 @@ static void test_dead_letters_for_attached_queue_wait_for_its_inbox_and_leave_th
     assert_received(inbox, 1, "0-9");
 }
 
-static void test_dead_letter_with_key_stays_out_of_ordered_attached_queue(void **state)
+TEST(test_dead_letter_with_key_stays_out_of_ordered_attached_queue)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -66,7 +68,7 @@ static void test_dead_letter_with_key_stays_out_of_ordered_attached_queue(void *
 }
 
 /* Version 1.0.0-rc.1 has stored such messages. */
-static void test_keys_in_the_inbox_of_an_ordered_queue_are_still_delivered(void **state)
+TEST(test_keys_in_the_inbox_of_an_ordered_queue_are_still_delivered)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -98,7 +100,7 @@ static int redrive_error(struct world *w, const char *from, const char *to)
     return rig_scan(world_rig(w, from), SCAN(REDRIVE, .target_queue_id = world_queue_id(w, to)))->error;
 }
 
-static void test_redrive_to_attached_queue_waits_for_the_lease_of_its_key(void **state)
+TEST(test_redrive_to_attached_queue_waits_for_the_lease_of_its_key)
 {
     static const char *const orders[] = {"topic=t;order=key", "topic=t;key-affinity=sticky"};
     for (size_t i = 0; i < 2; i++) {
@@ -120,7 +122,7 @@ static void test_redrive_to_attached_queue_waits_for_the_lease_of_its_key(void *
     }
 }
 
-static void test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_the_ttl(void **state)
+TEST(test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_the_ttl)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -140,7 +142,7 @@ static void test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_
     assert_int_equal(stats_of(w, "q.dead")->ready, 2);
 }
 
-static void test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it(void **state)
+TEST(test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it)
 {
     struct world *w = *state;
     attach_and_reject(w, "topic=t", 1);
@@ -159,7 +161,7 @@ static void test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it(
     assert_received(inbox, 1, "0");
 }
 
-static void test_redrive_reopens_or_returns_each_message_once_whatever_fails(void **state)
+TEST(test_redrive_reopens_or_returns_each_message_once_whatever_fails)
 {
     enum { COUNT = 12, SEEDS = 20 };
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
@@ -183,20 +185,4 @@ static void test_redrive_reopens_or_returns_each_message_once_whatever_fails(voi
         rig_consume(world_rig(w, "q"), 2, 100);
         assert_received(r, 2, "0-1 4-5 8-9");
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_dead_letters_for_attached_queue_wait_for_its_inbox_and_leave_the_topic_alone),
-        TEST(test_dead_letter_with_key_stays_out_of_ordered_attached_queue),
-        TEST(test_keys_in_the_inbox_of_an_ordered_queue_are_still_delivered),
-        TEST(test_redrive_to_attached_queue_waits_for_the_lease_of_its_key),
-        TEST(test_redrive_to_attached_queue_reaches_no_other_reader_and_restarts_the_ttl),
-        TEST(test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it),
-        TEST(test_redrive_reopens_or_returns_each_message_once_whatever_fails),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -111,21 +111,12 @@ static void run_seed(uint64_t seed)
     world_stop(w);
 }
 
-static void test_moves_under_random_faults_arrive_once_and_in_order(void **state)
+TEST(test_moves_under_random_faults_arrive_once_and_in_order)
 {
-    const char *chosen = *state;
+    const char *chosen = getenv("SEED");
     for (uint64_t i = 1; i <= (chosen != NULL ? 1 : SEEDS); i++) {
         uint64_t seed = chosen != NULL ? strtoull(chosen, NULL, 10) : i;
         printf("seed %llu\n", (unsigned long long)seed);
         run_seed(seed);
     }
-}
-
-int main(int argc, char **argv)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_prestate(test_moves_under_random_faults_arrive_once_and_in_order,
-                                  argc > 1 ? argv[1] : NULL),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,9 @@
 /* Tests the headers of dead letters and redriven messages, and the text form of their history. */
 #include "node/queue/move/letter.h"
 
-#include "tests/unit/proto/helper_cmocka.h"
 #include <stdio.h>
+
+#include "tests/runner/c_test.h"
 
 enum { HEADERS_MAX = 100, TEXT_SIZE = 16384 };
 
@@ -78,9 +79,8 @@ static const char *compose(struct composition c)
     }
 #define assert_contains(text, part) assert_non_null(strstr(text, part))
 
-static void test_dead_letter_first_death_replaces_timing_with_history(void **state)
+TEST(test_dead_letter_first_death_replaces_timing_with_history)
 {
-    (void)state;
     assert_string_equal(
         COMPOSE("a: 1\n~ttl: 500\n~due: 9\n~exchange: shop\n~routing-key: paid\n", DEATH_REJECTED, "oops"),
         "a: 1\n~exchange: shop\n~routing-key: paid\n"
@@ -90,9 +90,8 @@ static void test_dead_letter_first_death_replaces_timing_with_history(void **sta
         "~dead-queue: q\n~dead-reason: rejected\n~dead-error: oops\n~dead-deliveries: 3\n~dead-chain: 1\n");
 }
 
-static void test_dead_letter_repeated_death_moves_to_front_and_counts(void **state)
+TEST(test_dead_letter_repeated_death_moves_to_front_and_counts)
 {
-    (void)state;
     assert_string_equal(
         COMPOSE("~death: queue=wait&reason=expired&count=1\n~death: malformed\n"
                 "~death: queue=q&reason=rejected&count=4&time=7\n~first-death: x\n~dead-error: old\n",
@@ -102,9 +101,8 @@ static void test_dead_letter_repeated_death_moves_to_front_and_counts(void **sta
         "rejected\n~dead-deliveries: 3\n~dead-chain: 1\n");
 }
 
-static void test_dead_letter_history_at_limit_drops_the_oldest(void **state)
+TEST(test_dead_letter_history_at_limit_drops_the_oldest)
 {
-    (void)state;
     char headers[TEXT_SIZE], *at = headers;
     for (int i = 0; i < DEATHS_MAX; i++)
         at += sprintf(at, "~death: queue=%d&reason=expired&count=1\n", i);
@@ -113,9 +111,8 @@ static void test_dead_letter_history_at_limit_drops_the_oldest(void **state)
     assert_null(strstr(result, "queue=63&"));
 }
 
-static void test_dead_letter_exchange_rewrites_the_route(void **state)
+TEST(test_dead_letter_exchange_rewrites_the_route)
 {
-    (void)state;
     const char *published = "~exchange: shop\n~routing-key: paid\n~cc: audit\n";
     const char *result = COMPOSE(published, DEATH_MAXLEN, .settings = EXCHANGE("dlx", NULL));
     assert_contains(
@@ -132,9 +129,8 @@ static void test_dead_letter_exchange_rewrites_the_route(void **state)
     assert_contains(COMPOSE("", DEATH_MAXLEN, .settings = EXCHANGE("dlx", NULL)), "~routing-key: q\n");
 }
 
-static void test_redrive_removes_only_dead_headers(void **state)
+TEST(test_redrive_removes_only_dead_headers)
 {
-    (void)state;
     assert_string_equal(
         COMPOSE("a: 1\n~death: x\n~dead-queue: q\n~dead-reason: r\n~dead-error: e\n~dead-deliveries: 1\n"
                 "~dead-chain: 1\n~ttl: 5\n",
@@ -147,9 +143,8 @@ static bool is_cycle(const char *headers, enum death_reason reason, const char *
     return strstr(COMPOSE(headers, reason, .cycle_queue = queue), "\ncycle") != NULL;
 }
 
-static void test_cycle_is_detected_only_without_a_consumer_failure(void **state)
+TEST(test_cycle_is_detected_only_without_a_consumer_failure)
 {
-    (void)state;
     assert_true(is_cycle("", DEATH_EXPIRED, "q"));
     assert_false(is_cycle("", DEATH_EXPIRED, "other"));
     assert_false(is_cycle("", DEATH_REJECTED, "q"));
@@ -160,9 +155,8 @@ static void test_cycle_is_detected_only_without_a_consumer_failure(void **state)
                          DEATH_EXPIRED, "b"));
 }
 
-static void test_cycle_ignores_deaths_before_the_last_publish(void **state)
+TEST(test_cycle_ignores_deaths_before_the_last_publish)
 {
-    (void)state;
 #define HISTORY "~death: queue=b&reason=expired&count=1\n~death: queue=a&reason=expired&count=1\n"
     assert_false(is_cycle(HISTORY, DEATH_EXPIRED, "b"));
     assert_true(is_cycle(HISTORY "~dead-chain: 1\n", DEATH_EXPIRED, "b"));
@@ -174,9 +168,8 @@ static void test_cycle_ignores_deaths_before_the_last_publish(void **state)
         "~dead-chain: 2\n");
 }
 
-static void test_death_with_any_bytes_survives_encoding(void **state)
+TEST(test_death_with_any_bytes_survives_encoding)
 {
-    (void)state;
     struct death death = {.reason = DEATH_DELIVERY_LIMIT,
                           .count = INT64_MAX,
                           .time_ms = 5,
@@ -200,9 +193,8 @@ static void test_death_with_any_bytes_survives_encoding(void **state)
     bytes_close(&text);
 }
 
-static void test_death_malformed_is_rejected(void **state)
+TEST(test_death_malformed_is_rejected)
 {
-    (void)state;
     char too_long[400];
     snprintf(too_long, sizeof(too_long), "reason=expired&count=1&queue=%0256d", 0);
 #define VALID "queue=q&reason=expired&count=1"
@@ -226,20 +218,4 @@ static void test_death_malformed_is_rejected(void **state)
         if (death_decode(malformed[i], strlen(malformed[i]), &death))
             fail_msg("accepted %s", malformed[i]);
     assert_true(death_decode(VALID "&future=1", strlen(VALID "&future=1"), &death));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_dead_letter_first_death_replaces_timing_with_history),
-        cmocka_unit_test(test_dead_letter_repeated_death_moves_to_front_and_counts),
-        cmocka_unit_test(test_dead_letter_history_at_limit_drops_the_oldest),
-        cmocka_unit_test(test_dead_letter_exchange_rewrites_the_route),
-        cmocka_unit_test(test_redrive_removes_only_dead_headers),
-        cmocka_unit_test(test_cycle_is_detected_only_without_a_consumer_failure),
-        cmocka_unit_test(test_cycle_ignores_deaths_before_the_last_publish),
-        cmocka_unit_test(test_death_with_any_bytes_survives_encoding),
-        cmocka_unit_test(test_death_malformed_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,6 +22,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void create_pair(struct world *w, const char *settings)
 {
     world_create_queue(w, "q", settings);
@@ -51,7 +53,7 @@ static void fail_over(struct world *w, const char *queue)
 
 /* ---- routing ---- */
 
-static void test_dead_letter_rejected_arrives_with_reason_and_error(void **state)
+TEST(test_dead_letter_rejected_arrives_with_reason_and_error)
 {
     struct world *w = *state;
     create_pair(w, "");
@@ -67,7 +69,7 @@ static void test_dead_letter_rejected_arrives_with_reason_and_error(void **state
     assert_int_equal(stats_of(w, "q.dead")->ready, 3);
 }
 
-static void test_dead_letter_queue_missing_is_requested_and_awaited(void **state)
+TEST(test_dead_letter_queue_missing_is_requested_and_awaited)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0");
@@ -81,7 +83,7 @@ static void test_dead_letter_queue_missing_is_requested_and_awaited(void **state
     assert_string_equal(world_ids(w, "q.dead"), "0-5009");
 }
 
-static void test_exchange_routes_by_dead_letter_key_or_drops(void **state)
+TEST(test_exchange_routes_by_dead_letter_key_or_drops)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;dead-letter-exchange=amq.topic;dead-letter-routing-key=dead.q");
@@ -103,7 +105,7 @@ static void test_exchange_routes_by_dead_letter_key_or_drops(void **state)
     assert_int_equal(stats_of(w, "q")->removed[QUEUE_RULE_NO_ROUTE], 2);
 }
 
-static void test_cycle_without_rejection_is_dropped(void **state)
+TEST(test_cycle_without_rejection_is_dropped)
 {
     struct world *w = *state;
     world_create_queue(w, "a", "max-length=0;dead-letter-queue=b");
@@ -115,7 +117,7 @@ static void test_cycle_without_rejection_is_dropped(void **state)
     assert_int_equal(stats_of(w, "b")->dropped, 1);
 }
 
-static void test_cycle_with_rejection_returns_to_own_log_and_counts(void **state)
+TEST(test_cycle_with_rejection_returns_to_own_log_and_counts)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "dead-letter-exchange=");
@@ -138,7 +140,7 @@ static void let_lease_end(struct world *w, const char *queue)
     world_run(w, 1000);
 }
 
-static void test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue(void **state)
+TEST(test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue)
 {
     struct world *w = *state;
     const char *const names[] = {"native", "quorum"};
@@ -154,7 +156,7 @@ static void test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue(voi
     assert_int_equal(stats_of(w, "quorum")->dropped, 1);
 }
 
-static void test_native_queue_retries_through_an_amqp_queue(void **state)
+TEST(test_native_queue_retries_through_an_amqp_queue)
 {
     struct world *w = *state;
     world_create_queue(w, "native", "max-attempts=1;dead-letter-exchange=;dead-letter-routing-key=wait");
@@ -168,7 +170,7 @@ static void test_native_queue_retries_through_an_amqp_queue(void **state)
     assert_string_equal(world_ids(w, "native"), "7 7 7");
 }
 
-static void test_chosen_limit_drops_nothing_for_a_cycle_or_a_missing_route(void **state)
+TEST(test_chosen_limit_drops_nothing_for_a_cycle_or_a_missing_route)
 {
     struct world *w = *state;
     world_create_queue(
@@ -195,7 +197,7 @@ static void check_partition(void *data, const struct record *record)
     check->count++;
 }
 
-static void test_target_with_partitions_gets_each_key_where_kafka_puts_it(void **state)
+TEST(test_target_with_partitions_gets_each_key_where_kafka_puts_it)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0");
@@ -210,7 +212,7 @@ static void test_target_with_partitions_gets_each_key_where_kafka_puts_it(void *
 
 /* ---- redrive ---- */
 
-static void test_redrive_keeps_history_and_removes_dead_headers(void **state)
+TEST(test_redrive_keeps_history_and_removes_dead_headers)
 {
     struct world *w = *state;
     create_pair(w, "");
@@ -226,7 +228,7 @@ static void test_redrive_keeps_history_and_removes_dead_headers(void **state)
     assert_int_equal(stats_of(w, "q.dead")->ready, 0);
 }
 
-static void test_redrive_target_deleted_makes_messages_ready_again(void **state)
+TEST(test_redrive_target_deleted_makes_messages_ready_again)
 {
     struct world *w = *state;
     create_pair(w, "");
@@ -239,7 +241,7 @@ static void test_redrive_target_deleted_makes_messages_ready_again(void **state)
     assert_int_equal(stats_of(w, "q.dead")->ready, 3);
 }
 
-static void test_redrive_target_deleted_keeps_delays_and_back_offs(void **state)
+TEST(test_redrive_target_deleted_keeps_delays_and_back_offs)
 {
     struct world *w = *state;
     create_pair(w, "");
@@ -282,14 +284,14 @@ static void return_ahead_of_cursor(struct world *w, struct rig *r, unsigned coun
     }
 }
 
-static void test_redrive_target_deleted_keeps_order_by_key(void **state)
+TEST(test_redrive_target_deleted_keeps_order_by_key)
 {
     world_create_queue(*state, "target", "");
     world_create_queue(*state, "q", "order=key");
     return_ahead_of_cursor(*state, world_rig(*state, "q"), 1);
 }
 
-static void test_returned_messages_at_the_open_limit_do_not_stop_the_cursor(void **state)
+TEST(test_returned_messages_at_the_open_limit_do_not_stop_the_cursor)
 {
     world_create_queue(*state, "target", "");
     world_create_queue(*state, "q", "order=key");
@@ -312,7 +314,7 @@ static void lose_responses_and_fail_over(struct world *w)
     w->loses_responses = false;
 }
 
-static void test_repeated_batch_with_other_boundaries_is_stored_once(void **state)
+TEST(test_repeated_batch_with_other_boundaries_is_stored_once)
 {
     lose_responses_and_fail_over(*state);
     world_settle(*state);
@@ -321,7 +323,7 @@ static void test_repeated_batch_with_other_boundaries_is_stored_once(void **stat
 
 /* After a recovery from a lost majority, a target may have stored letters that their source has no record of.
  */
-static void test_source_that_lost_its_end_reuses_no_sequence_number(void **state)
+TEST(test_source_that_lost_its_end_reuses_no_sequence_number)
 {
     struct world *w = *state;
     create_pair(w, "max-length=0");
@@ -343,7 +345,7 @@ static void test_source_that_lost_its_end_reuses_no_sequence_number(void **state
     assert_string_equal(world_ids(w, "q.dead"), "0-2");
 }
 
-static void test_sabotage_move_repeated_stores_twice(void **state)
+TEST(test_sabotage_move_repeated_stores_twice)
 {
     lose_responses_and_fail_over(*state);
     rig_sabotage(world_rig(*state, "q.dead"), SABOTAGE_MOVE_REPEATED);
@@ -351,7 +353,7 @@ static void test_sabotage_move_repeated_stores_twice(void **state)
     assert_string_equal(world_ids(*state, "q.dead"), "0-2 0-4");
 }
 
-static void test_assignment_uncommitted_is_not_sent(void **state)
+TEST(test_assignment_uncommitted_is_not_sent)
 {
     struct world *w = *state;
     create_pair(w, "max-length=0");
@@ -364,7 +366,7 @@ static void test_assignment_uncommitted_is_not_sent(void **state)
     assert_string_equal(world_ids(w, "q.dead"), "0");
 }
 
-static void test_target_loses_batch_after_tied_entry_gets_it_again(void **state)
+TEST(test_target_loses_batch_after_tied_entry_gets_it_again)
 {
     struct world *w = *state;
     create_pair(w, "max-length=0");
@@ -380,7 +382,7 @@ static void test_target_loses_batch_after_tied_entry_gets_it_again(void **state)
     assert_string_equal(world_ids(w, "q.dead"), "0-1");
 }
 
-static void test_link_reset_repeats_the_frame(void **state)
+TEST(test_link_reset_repeats_the_frame)
 {
     struct world *w = *state;
     create_pair(w, "max-length=0");
@@ -394,7 +396,7 @@ static void test_link_reset_repeats_the_frame(void **state)
     assert_string_equal(world_ids(w, "q.dead"), "0-1");
 }
 
-static void test_settings_changed_after_routing_do_not_change_the_letter(void **state)
+TEST(test_settings_changed_after_routing_do_not_change_the_letter)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;dead-letter-routing-key=old;" FANOUT);
@@ -409,7 +411,7 @@ static void test_settings_changed_after_routing_do_not_change_the_letter(void **
     assert_string_equal(world_last_header(w, "a", HEADER_ROUTING_KEY), "old");
 }
 
-static void test_target_full_keeps_messages_moving_until_it_has_capacity(void **state)
+TEST(test_target_full_keeps_messages_moving_until_it_has_capacity)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0");
@@ -424,7 +426,7 @@ static void test_target_full_keeps_messages_moving_until_it_has_capacity(void **
     assert_string_equal(world_ids(w, "q.dead"), "100 0-2");
 }
 
-static void test_target_absent_blocks_no_other_target_and_keeps_order(void **state)
+TEST(test_target_absent_blocks_no_other_target_and_keeps_order)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -452,7 +454,7 @@ static void test_target_absent_blocks_no_other_target_and_keeps_order(void **sta
     assert_string_equal(world_ids(w, "absent"), "0-9999");
 }
 
-static void test_target_deleted_routes_again_only_for_that_target(void **state)
+TEST(test_target_deleted_routes_again_only_for_that_target)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -470,7 +472,7 @@ static void test_target_deleted_routes_again_only_for_that_target(void **state)
     assert_int_equal(stats_of(w, "q")->dead_lettered, 3);
 }
 
-static void test_source_queue_dropped_leaves_no_gap(void **state)
+TEST(test_source_queue_dropped_leaves_no_gap)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -486,7 +488,7 @@ static void test_source_queue_dropped_leaves_no_gap(void **state)
     assert_string_equal(world_ids(w, "dead"), "0-3");
 }
 
-static void test_record_deleted_by_retention_leaves_no_gap(void **state)
+TEST(test_record_deleted_by_retention_leaves_no_gap)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -504,7 +506,7 @@ static void test_record_deleted_by_retention_leaves_no_gap(void **state)
 
 /* ---- limits ---- */
 
-static void test_deleted_logs_are_removed_from_the_state(void **state)
+TEST(test_deleted_logs_are_removed_from_the_state)
 {
     struct world *w = *state;
     world_create_queue(w, "source", "max-length=0;dead-letter-queue=q");
@@ -524,7 +526,7 @@ static void test_deleted_logs_are_removed_from_the_state(void **state)
     assert_true(sizes[0] < size && sizes[1] < sizes[0]);
 }
 
-static void test_mass_expiry_moves_in_large_batches(void **state)
+TEST(test_mass_expiry_moves_in_large_batches)
 {
     struct world *w = *state;
     create_pair(w, "ttl=100ms");
@@ -535,7 +537,7 @@ static void test_mass_expiry_moves_in_large_batches(void **state)
     assert_true(w->move_frames < 200);
 }
 
-static void test_move_frame_malformed_is_rejected(void **state)
+TEST(test_move_frame_malformed_is_rejected)
 {
     struct world *w = *state;
     create_pair(w, "");
@@ -556,9 +558,8 @@ static void test_move_frame_malformed_is_rejected(void **state)
     assert_string_equal(world_ids(w, "q.dead"), "");
 }
 
-static void test_operations_truncated_are_corrupt(void **state)
+TEST(test_operations_truncated_are_corrupt)
 {
-    (void)state;
     struct bytes operation = {0};
     struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, .delay = {5000, true}, "topic", "queue"},
                                     {4, 1000, .is_advisory = true}};
@@ -576,7 +577,7 @@ static void test_operations_truncated_are_corrupt(void **state)
     bytes_close(&operation);
 }
 
-static void test_dead_letter_without_route_waits_for_current_metadata(void **state)
+TEST(test_dead_letter_without_route_waits_for_current_metadata)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -602,7 +603,7 @@ static struct rig *route_without_sending(struct world *w)
     return world_rig(w, "q");
 }
 
-static void test_leg_keeps_its_delay_through_a_snapshot_and_an_election(void **state)
+TEST(test_leg_keeps_its_delay_through_a_snapshot_and_an_election)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -621,7 +622,7 @@ static void test_leg_keeps_its_delay_through_a_snapshot_and_an_election(void **s
     assert_null(world_last_header(w, "late", "flotilla-delayed-until"));
 }
 
-static void test_routed_letter_waits_for_current_metadata(void **state)
+TEST(test_routed_letter_waits_for_current_metadata)
 {
     struct world *w = *state;
     struct rig *source = route_without_sending(w);
@@ -633,7 +634,7 @@ static void test_routed_letter_waits_for_current_metadata(void **state)
     assert_string_equal(world_ids(w, "late"), "0-2");
 }
 
-static void test_routed_letter_waits_until_its_target_is_known(void **state)
+TEST(test_routed_letter_waits_until_its_target_is_known)
 {
     struct world *w = *state, *earlier = world_start(1);
     struct rig *source = route_without_sending(w);
@@ -647,7 +648,7 @@ static void test_routed_letter_waits_until_its_target_is_known(void **state)
     assert_string_equal(world_ids(w, "late"), "0-2");
 }
 
-static void test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings(void **state)
+TEST(test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings)
 {
     struct world *w = *state;
     char text[512],
@@ -715,9 +716,8 @@ static unsigned drain_chain(struct world *w, char count)
 
 #define ORDERED "order=key;overflow=reject-publish;"
 
-static void test_cycle_of_full_ordered_queues_drains(void **state)
+TEST(test_cycle_of_full_ordered_queues_drains)
 {
-    (void)state;
     for (char count = 1; count <= 5; count++) {
         struct world *w = world_start(1);
         fill_chain(w, count, "a",
@@ -754,9 +754,8 @@ static void fill_pair_with_policies(struct world *w, unsigned redrives)
         world_log(w, names[i], 0)->has_no_leader = false;
 }
 
-static void test_cycle_through_policies_and_redrives_drains(void **state)
+TEST(test_cycle_through_policies_and_redrives_drains)
 {
-    (void)state;
     for (unsigned redrives = 0; redrives <= 2; redrives++) {
         struct world *w = world_start(1);
         fill_pair_with_policies(w, redrives);
@@ -765,7 +764,7 @@ static void test_cycle_through_policies_and_redrives_drains(void **state)
     }
 }
 
-static void test_cycle_that_consumers_can_drain_keeps_its_limits(void **state)
+TEST(test_cycle_that_consumers_can_drain_keeps_its_limits)
 {
     fill_chain(*state, 2, "a", "overflow=reject-publish;dead-letter-queue");
     world_run(*state, 2000);
@@ -773,7 +772,7 @@ static void test_cycle_that_consumers_can_drain_keeps_its_limits(void **state)
     assert_int_equal(drain_chain(*state, 2), 4);
 }
 
-static void test_cycle_does_not_grow_by_rejected_publishes(void **state)
+TEST(test_cycle_does_not_grow_by_rejected_publishes)
 {
     struct world *w = *state;
     fill_chain(w, 2, "a", "order=key;overflow=reject-publish-dlx;dead-letter-queue");
@@ -792,7 +791,7 @@ static void assert_obstacle(struct world *w, const char *queue, enum queue_obsta
     assert_int_equal(s->move_target_queue_id, target != NULL ? world_queue_id(w, target) : 0);
 }
 
-static void test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle(void **state)
+TEST(test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle)
 {
     struct world *w = *state;
     fill_chain(w, 4, "missing", ORDERED "dead-letter-queue");
@@ -804,52 +803,4 @@ static void test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle(
     assert_obstacle(w, "b", OBSTACLE_TARGET_FULL, "c");
     assert_obstacle(w, "c", OBSTACLE_TARGET_UNAVAILABLE, "d");
     assert_obstacle(w, "d", OBSTACLE_TARGET_MISSING, NULL);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(test_dead_letter_rejected_arrives_with_reason_and_error),
-        TEST(test_dead_letter_queue_missing_is_requested_and_awaited),
-        TEST(test_exchange_routes_by_dead_letter_key_or_drops),
-        TEST(test_cycle_without_rejection_is_dropped),
-        TEST(test_cycle_through_delivery_limit_is_dropped_only_for_amqp_queue),
-        TEST(test_native_queue_retries_through_an_amqp_queue),
-        TEST(test_chosen_limit_drops_nothing_for_a_cycle_or_a_missing_route),
-        TEST(test_cycle_with_rejection_returns_to_own_log_and_counts),
-        TEST(test_target_with_partitions_gets_each_key_where_kafka_puts_it),
-        TEST(test_redrive_keeps_history_and_removes_dead_headers),
-        TEST(test_redrive_target_deleted_makes_messages_ready_again),
-        TEST(test_redrive_target_deleted_keeps_delays_and_back_offs),
-        TEST(test_redrive_target_deleted_keeps_order_by_key),
-        TEST(test_returned_messages_at_the_open_limit_do_not_stop_the_cursor),
-        TEST(test_repeated_batch_with_other_boundaries_is_stored_once),
-        TEST(test_source_that_lost_its_end_reuses_no_sequence_number),
-        TEST(test_sabotage_move_repeated_stores_twice),
-        TEST(test_assignment_uncommitted_is_not_sent),
-        TEST(test_target_loses_batch_after_tied_entry_gets_it_again),
-        TEST(test_link_reset_repeats_the_frame),
-        TEST(test_settings_changed_after_routing_do_not_change_the_letter),
-        TEST(test_target_full_keeps_messages_moving_until_it_has_capacity),
-        TEST(test_cycle_of_full_ordered_queues_drains),
-        TEST(test_cycle_through_policies_and_redrives_drains),
-        TEST(test_cycle_that_consumers_can_drain_keeps_its_limits),
-        TEST(test_cycle_does_not_grow_by_rejected_publishes),
-        TEST(test_chain_without_cycle_keeps_its_limits_and_reports_each_obstacle),
-        TEST(test_target_absent_blocks_no_other_target_and_keeps_order),
-        TEST(test_target_deleted_routes_again_only_for_that_target),
-        TEST(test_source_queue_dropped_leaves_no_gap),
-        TEST(test_record_deleted_by_retention_leaves_no_gap),
-        TEST(test_deleted_logs_are_removed_from_the_state),
-        TEST(test_mass_expiry_moves_in_large_batches),
-        TEST(test_move_frame_malformed_is_rejected),
-        TEST(test_operations_truncated_are_corrupt),
-        TEST(test_dead_letter_without_route_waits_for_current_metadata),
-        TEST(test_leg_keeps_its_delay_through_a_snapshot_and_an_election),
-        TEST(test_routed_letter_waits_for_current_metadata),
-        TEST(test_routed_letter_waits_until_its_target_is_known),
-        TEST(test_dead_letter_with_too_costly_routing_waits_for_simpler_bindings),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,6 +17,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static struct rig *send_purge(struct world *w, const char *queue, bool includes_all)
 {
     struct rig *r = world_rig(w, queue);
@@ -44,7 +46,7 @@ static void fail_over(struct world *w, const char *queue)
     rig_elect(r, next);
 }
 
-static void test_purge_of_all_releases_the_log_that_a_plain_purge_leaves(void **state)
+TEST(test_purge_of_all_releases_the_log_that_a_plain_purge_leaves)
 {
     enum { COUNT = 5000 }; /* More than one pass removes. */
     struct world *w = *state;
@@ -74,7 +76,7 @@ static void test_purge_of_all_releases_the_log_that_a_plain_purge_leaves(void **
     assert_true(world_snapshot_size(w, "q") < 512);
 }
 
-static void test_message_without_a_route_is_purged(void **state)
+TEST(test_message_without_a_route_is_purged)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;dead-letter=queue");
@@ -113,17 +115,17 @@ static void purge_unconfirmed(struct world *w, bool fails_over)
     assert_int_equal(world_rig(w, "q")->reported[QUEUE_RULE_PURGE_IN_DOUBT], 5);
 }
 
-static void test_letters_that_were_sent_count_as_in_doubt(void **state)
+TEST(test_letters_that_were_sent_count_as_in_doubt)
 {
     purge_unconfirmed(*state, false);
 }
 
-static void test_letters_that_an_earlier_leader_has_sent_count_as_in_doubt(void **state)
+TEST(test_letters_that_an_earlier_leader_has_sent_count_as_in_doubt)
 {
     purge_unconfirmed(*state, true);
 }
 
-static void test_message_that_one_of_two_targets_has_counts_as_in_doubt(void **state)
+TEST(test_message_that_one_of_two_targets_has_counts_as_in_doubt)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -139,7 +141,7 @@ static void test_message_that_one_of_two_targets_has_counts_as_in_doubt(void **s
     assert_int_equal(purge_all(w, "q")->in_doubt, 10);
 }
 
-static void test_purge_that_an_election_discards_loses_no_dead_letter(void **state)
+TEST(test_purge_that_an_election_discards_loses_no_dead_letter)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -169,7 +171,7 @@ static bool always_lacks_space(void *data, uint64_t log_id)
     return true;
 }
 
-static void test_obstacle_names_the_full_disks_of_a_target_without_a_leader(void **state)
+TEST(test_obstacle_names_the_full_disks_of_a_target_without_a_leader)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -180,20 +182,4 @@ static void test_obstacle_names_the_full_disks_of_a_target_without_a_leader(void
 
     world_rig(w, "q")->runtime.lacks_space = always_lacks_space;
     assert_int_equal(stats_of(w, "q")->move_obstacle, OBSTACLE_TARGET_DISK_FULL);
-}
-
-#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_purge_of_all_releases_the_log_that_a_plain_purge_leaves),
-        TEST(test_message_without_a_route_is_purged),
-        TEST(test_letters_that_were_sent_count_as_in_doubt),
-        TEST(test_letters_that_an_earlier_leader_has_sent_count_as_in_doubt),
-        TEST(test_message_that_one_of_two_targets_has_counts_as_in_doubt),
-        TEST(test_purge_that_an_election_discards_loses_no_dead_letter),
-        TEST(test_obstacle_names_the_full_disks_of_a_target_without_a_leader),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,6 +26,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* ---- every rule, for every origin ---- */
 
 struct probe {
@@ -129,7 +131,7 @@ static bool has_effect(struct probe *p, enum route_rule rule)
     return true;
 }
 
-static void test_each_rule_holds_for_each_origin_unless_exempt(void **state)
+TEST(test_each_rule_holds_for_each_origin_unless_exempt)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -166,7 +168,7 @@ static void bind_by(struct world *w, const char *queue, const char *arguments)
     world_bind_with(w, "amq.headers", queue, "", arguments);
 }
 
-static void test_bindings_see_the_first_and_the_last_death(void **state)
+TEST(test_bindings_see_the_first_and_the_last_death)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "dead-letter-queue=second");
@@ -207,7 +209,7 @@ static void let_die(struct world *w, const char *user)
     let_die_with(w, user, FANOUT);
 }
 
-static void test_subscribers_decline_by_policy_and_size_and_stop_no_other(void **state)
+TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other)
 {
     struct world *w = *state;
     subscribe(w, "reader", "closed", DENY_ALL);
@@ -221,7 +223,7 @@ static void test_subscribers_decline_by_policy_and_size_and_stop_no_other(void *
     assert_int_equal(w->declines, 6);
 }
 
-static void test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user(void **state)
+TEST(test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user)
 {
     static const struct {
         const char *user, *settings;
@@ -234,7 +236,6 @@ static void test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_use
          "ttl=1ms;overflow=reject-publish;dead-letter-strategy=at-least-once;dead-letter-exchange=amq.fanout",
          true},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct world *w = world_start(1);
         subscribe(w, cases[i].user, "small", "max-message-bytes=5");
@@ -249,7 +250,7 @@ static void test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_use
     }
 }
 
-static void test_only_subscriber_over_its_quota_holds_no_dead_letter(void **state)
+TEST(test_only_subscriber_over_its_quota_holds_no_dead_letter)
 {
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
@@ -260,7 +261,7 @@ static void test_only_subscriber_over_its_quota_holds_no_dead_letter(void **stat
     assert_int_equal(rig_describe(world_rig(w, "q"))->dead_lettered, 0);
 }
 
-static void test_copy_of_another_user_does_not_replace_the_owners(void **state)
+TEST(test_copy_of_another_user_does_not_replace_the_owners)
 {
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
@@ -273,7 +274,7 @@ static void test_copy_of_another_user_does_not_replace_the_owners(void **state)
     assert_int_equal(w->declines, 0);
 }
 
-static void test_subscriber_over_its_quota_declines_until_it_has_room(void **state)
+TEST(test_subscriber_over_its_quota_declines_until_it_has_room)
 {
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
@@ -291,7 +292,7 @@ static void test_subscriber_over_its_quota_declines_until_it_has_room(void **sta
     assert_string_equal(world_ids(w, "analytics"), "3003");
 }
 
-static void test_last_copy_waits_for_the_quota_of_another_user(void **state)
+TEST(test_last_copy_waits_for_the_quota_of_another_user)
 {
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
@@ -306,7 +307,7 @@ static void test_last_copy_waits_for_the_quota_of_another_user(void **state)
     assert_int_equal(w->declines, 0);
 }
 
-static void test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined(void **state)
+TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined)
 {
     struct world *w = *state;
     subscribe(w, "reader", "small", "max-message-bytes=5");
@@ -337,7 +338,7 @@ static void exhaust(enum limit_id id, struct world *w, const char *user)
     w->omits_engines = false;
 }
 
-static void test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_other_users(void **state)
+TEST(test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_other_users)
 {
     struct world *w = *state;
     w->user = "team";
@@ -350,23 +351,4 @@ static void test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_othe
     assert_string_equal(world_ids(w, "tasks"), "0");
     assert_string_equal(world_ids(w, "audit"), "0");
     assert_int_equal(w->declines, 3);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_each_rule_holds_for_each_origin_unless_exempt),
-        TEST(test_bindings_see_the_first_and_the_last_death),
-        TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other),
-        TEST(test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user),
-        TEST(test_only_subscriber_over_its_quota_holds_no_dead_letter),
-        TEST(test_copy_of_another_user_does_not_replace_the_owners),
-        TEST(test_subscriber_over_its_quota_declines_until_it_has_room),
-        TEST(test_last_copy_waits_for_the_quota_of_another_user),
-        TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined),
-        TEST(test_queues_beyond_the_limit_on_copies_decline_but_not_those_of_other_users),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,6 +21,8 @@ static int teardown(void **state)
     return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void create_bound(struct world *w, const char *queue, const char *settings)
 {
     world_create_queue(w, queue, settings);
@@ -74,7 +76,7 @@ static Flotilla__AppendVerdict publish_one(struct world *w, const char *queue)
 #define assert_verdict(w, queue, name)                                                                       \
     assert_int_equal(publish_one(w, queue), FLOTILLA__APPEND_VERDICT__VERDICT_##name)
 
-static void test_expired_backlog_passes_stalled_targets_which_drain_later(void **state)
+TEST(test_expired_backlog_passes_stalled_targets_which_drain_later)
 {
     struct world *w = create_fanout(state, "ttl=100ms;" FANOUT);
     create_bound(w, "full-too", FULL);
@@ -110,7 +112,7 @@ static void test_expired_backlog_passes_stalled_targets_which_drain_later(void *
     assert_true(world_snapshot_size(w, "q") < 512);
 }
 
-static void test_sabotage_full_target_blocks_the_others(void **state)
+TEST(test_sabotage_full_target_blocks_the_others)
 {
     struct world *w = create_fanout(state, "max-length=0;" FANOUT);
     rig_sabotage(world_rig(w, "q"), SABOTAGE_FULL_TARGET_BLOCKS);
@@ -118,7 +120,7 @@ static void test_sabotage_full_target_blocks_the_others(void **state)
     assert_string_equal(world_ids(w, "open"), "0-19");
 }
 
-static void test_target_without_inbox_stops_no_other(void **state)
+TEST(test_target_without_inbox_stops_no_other)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -134,7 +136,7 @@ static void test_target_without_inbox_stops_no_other(void **state)
     assert_int_equal(stats_of(w, "q")->dead_lettered, 100);
 }
 
-static void test_retry_loop_continues_beside_a_full_target_and_frees_its_key(void **state)
+TEST(test_retry_loop_continues_beside_a_full_target_and_frees_its_key)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "order=key;max-length=5;overflow=reject-publish;" FANOUT);
@@ -149,9 +151,8 @@ static void test_retry_loop_continues_beside_a_full_target_and_frees_its_key(voi
     assert_int_equal(stats_of(w, "q")->waiting, 30);
 }
 
-static void test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_other(void **state)
+TEST(test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_other)
 {
-    (void)state;
     for (int unbinds = 0; unbinds < 2; unbinds++) {
         void *own = world_start(1);
         struct world *w = create_fanout(&own, "max-length=0;" FANOUT);
@@ -170,7 +171,7 @@ static void test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_ot
     }
 }
 
-static void test_election_marks_the_totals_of_the_queues_that_have_declined(void **state)
+TEST(test_election_marks_the_totals_of_the_queues_that_have_declined)
 {
     struct world *w = create_fanout(state, "max-length=0;" FANOUT);
     create_bound(w, "small", "max-message-bytes=5");
@@ -189,7 +190,7 @@ static void test_election_marks_the_totals_of_the_queues_that_have_declined(void
     assert_int_equal(w->declines, 2);
 }
 
-static void test_target_deleted_after_its_copies_got_legs_repeats_no_other(void **state)
+TEST(test_target_deleted_after_its_copies_got_legs_repeats_no_other)
 {
     struct world *w = create_fanout(state, "max-length=0;" FANOUT);
     publish_past_full(w, 100);
@@ -203,7 +204,7 @@ static void test_target_deleted_after_its_copies_got_legs_repeats_no_other(void 
     assert_int_equal(w->declines, 70);
 }
 
-static void test_only_target_deleted_leaves_the_messages_to_its_successor(void **state)
+TEST(test_only_target_deleted_leaves_the_messages_to_its_successor)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "max-length=0;" FANOUT);
@@ -216,9 +217,8 @@ static void test_only_target_deleted_leaves_the_messages_to_its_successor(void *
     assert_string_equal(world_ids(w, "successor"), "10-100");
 }
 
-static void test_last_copies_outlast_their_target_until_a_route_or_a_drop(void **state)
+TEST(test_last_copies_outlast_their_target_until_a_route_or_a_drop)
 {
-    (void)state;
     for (int variant = 0; variant < 4; variant++) {
         struct world *w = world_start(1);
         world_put_policy(w, "^q$", FANOUT);
@@ -252,7 +252,7 @@ static void test_last_copies_outlast_their_target_until_a_route_or_a_drop(void *
     }
 }
 
-static void test_letters_that_only_the_strategy_has_kept_end_with_it(void **state)
+TEST(test_letters_that_only_the_strategy_has_kept_end_with_it)
 {
     struct world *w = *state;
     world_create_queue(w, "q", "ttl=0;" FULL ";dead-letter-strategy=at-least-once;" FANOUT);
@@ -264,9 +264,8 @@ static void test_letters_that_only_the_strategy_has_kept_end_with_it(void **stat
     world_settle(w);
 }
 
-static void test_redrive_waits_at_the_limit_whatever_the_overflow(void **state)
+TEST(test_redrive_waits_at_the_limit_whatever_the_overflow)
 {
-    (void)state;
     static const char *const limits[] = {"max-length=2", "max-length=2;overflow=reject-publish",
                                          "max-length=2;overflow=reject-publish-dlx"};
     for (size_t i = 0; i < 3; i++) {
@@ -284,7 +283,7 @@ static void test_redrive_waits_at_the_limit_whatever_the_overflow(void **state)
     }
 }
 
-static void test_full_target_passes_dead_letters_on_unless_they_have_died_there(void **state)
+TEST(test_full_target_passes_dead_letters_on_unless_they_have_died_there)
 {
     struct world *w = *state;
     world_create_queue(w, "last", "");
@@ -302,7 +301,7 @@ static void test_full_target_passes_dead_letters_on_unless_they_have_died_there(
     assert_int_equal(stats_of(w, "last")->waiting, 3);
 }
 
-static void test_waiting_copy_that_is_declined_goes_to_the_new_taker(void **state)
+TEST(test_waiting_copy_that_is_declined_goes_to_the_new_taker)
 {
     struct world *w = *state;
     world_create_topic(w, "t");
@@ -316,9 +315,8 @@ static void test_waiting_copy_that_is_declined_goes_to_the_new_taker(void **stat
     assert_string_equal(world_ids(w, "open"), "0-4");
 }
 
-static void test_waiting_dead_letters_count_against_a_length_that_rejects(void **state)
+TEST(test_waiting_dead_letters_count_against_a_length_that_rejects)
 {
-    (void)state;
     static const char *const limits[] = {"max-length=15", "max-bytes=150"};
     for (size_t i = 0; i < 2; i++) {
         char settings[128];
@@ -339,7 +337,7 @@ static void test_waiting_dead_letters_count_against_a_length_that_rejects(void *
     }
 }
 
-static void test_waiting_limit_rejects_publishes_and_moves_until_the_target_drains(void **state)
+TEST(test_waiting_limit_rejects_publishes_and_moves_until_the_target_drains)
 {
     struct world *w = create_fanout(state, "max-length=0;" FANOUT);
     limit_override(world_rig(w, "q")->env, LIMIT_WAITING_DEAD_LETTERS, 91);
@@ -375,14 +373,14 @@ static void fill_cycle_to_its_waiting_limits(struct world *w)
     }
 }
 
-static void test_cycle_of_queues_at_their_waiting_limits_drains(void **state)
+TEST(test_cycle_of_queues_at_their_waiting_limits_drains)
 {
     fill_cycle_to_its_waiting_limits(*state);
     world_settle(*state);
     assert_string_equal(world_ids(*state, "b"), "10-19 0-9");
 }
 
-static void test_sabotage_cycle_unbroken_never_drains(void **state)
+TEST(test_sabotage_cycle_unbroken_never_drains)
 {
     struct world *w = *state;
     fill_cycle_to_its_waiting_limits(w);
@@ -392,9 +390,8 @@ static void test_sabotage_cycle_unbroken_never_drains(void **state)
     assert_int_equal(world_moving(w, "a") + world_moving(w, "b"), 20);
 }
 
-static void test_wait_operations_truncated_are_corrupt(void **state)
+TEST(test_wait_operations_truncated_are_corrupt)
 {
-    (void)state;
     struct bytes operation = {0};
     move_put_wait(&operation, (struct move_key){1, 200}, (struct wait_key){300, 400});
     struct move_table table;
@@ -405,30 +402,4 @@ static void test_wait_operations_truncated_are_corrupt(void **state)
     assert_int_equal(table.waiting_runs, 1);
     move_table_clear(&table);
     bytes_close(&operation);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-    const struct CMUnitTest tests[] = {
-        TEST(test_expired_backlog_passes_stalled_targets_which_drain_later),
-        TEST(test_sabotage_full_target_blocks_the_others),
-        TEST(test_target_without_inbox_stops_no_other),
-        TEST(test_retry_loop_continues_beside_a_full_target_and_frees_its_key),
-        TEST(test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_other),
-        TEST(test_election_marks_the_totals_of_the_queues_that_have_declined),
-        TEST(test_target_deleted_after_its_copies_got_legs_repeats_no_other),
-        TEST(test_only_target_deleted_leaves_the_messages_to_its_successor),
-        TEST(test_last_copies_outlast_their_target_until_a_route_or_a_drop),
-        TEST(test_letters_that_only_the_strategy_has_kept_end_with_it),
-        TEST(test_redrive_waits_at_the_limit_whatever_the_overflow),
-        TEST(test_full_target_passes_dead_letters_on_unless_they_have_died_there),
-        TEST(test_waiting_copy_that_is_declined_goes_to_the_new_taker),
-        TEST(test_waiting_dead_letters_count_against_a_length_that_rejects),
-        TEST(test_waiting_limit_rejects_publishes_and_moves_until_the_target_drains),
-        TEST(test_cycle_of_queues_at_their_waiting_limits_drains),
-        TEST(test_sabotage_cycle_unbroken_never_drains),
-        TEST(test_wait_operations_truncated_are_corrupt),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

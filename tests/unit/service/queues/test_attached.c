@@ -7,10 +7,8 @@
 #include "node/cluster/routing/routing_lease.h"
 #include "node/partition/removal.h"
 #include "node/service/queues/consume/leases.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 28, CLEANING_MS = 20000, KEYS = 150, ROUNDS = 4, PADDING = 1000 };
 
@@ -89,9 +87,10 @@ static int tear_down(void **state)
     return router_fixture_tear_down(state);
 }
 
-static void test_waiting_consumer_gets_only_committed_records_across_a_failover(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_waiting_consumer_gets_only_committed_records_across_a_failover)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     consume(f.queue_id);
     send_records(2);
@@ -110,9 +109,8 @@ static void test_waiting_consumer_gets_only_committed_records_across_a_failover(
     assert_drained(f.queue_id, 4, 0);
 }
 
-static void test_backlog_after_a_restart_has_only_committed_records(void **state)
+TEST(test_backlog_after_a_restart_has_only_committed_records)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t priorities=3");
     for (unsigned i = 0; i < 4; i++) {
         send_records(2);
@@ -147,9 +145,8 @@ static void alter_topic(const char *name, const char *value)
 }
 
 /* Each marker would otherwise leave a run in the set of removed offsets, and keep its segment. */
-static void test_drained_work_queue_keeps_no_markers_or_aborted_records(void **state)
+TEST(test_drained_work_queue_keeps_no_markers_or_aborted_records)
 {
-    (void)state;
     alter_topic("retention.policy", "workqueue");
     router_fixture_declare(&f, "topic=t");
     for (unsigned i = 0; i < 4; i++) {
@@ -190,9 +187,8 @@ static bool is_unique(unsigned number)
     return number < KEYS && number % 7 == 0;
 }
 
-static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(void **state)
+TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest)
 {
-    (void)state;
     compact_topic();
     router_fixture_declare(&f, "topic=t");
     p->padding = PADDING;
@@ -221,9 +217,8 @@ static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(
     assert_drained(late, r->count, 0);
 }
 
-static void test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache(void **state)
+TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache)
 {
-    (void)state;
     compact_topic();
     router_fixture_declare(&f, "topic=t hold=false");
     for (unsigned number = 0; number < 3; number++) {
@@ -237,9 +232,8 @@ static void test_queue_without_hold_does_not_deliver_compacted_records_from_its_
     assert_drained(f.queue_id, 1, 2);
 }
 
-static void test_publish_without_key_to_a_compacted_topic_fails_alone(void **state)
+TEST(test_publish_without_key_to_a_compacted_topic_fails_alone)
 {
-    (void)state;
     compact_topic();
     router_fixture_declare(&f, "topic=t");
     publish_key(1);
@@ -270,9 +264,8 @@ static uint64_t scan_all(uint64_t queue_id, struct scan scan)
     return count;
 }
 
-static void test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues(void **state)
+TEST(test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues)
 {
-    (void)state;
     compact_topic();
     router_fixture_declare(&f, "topic=t filter=color='red' start-offsets=0:7");
     uint64_t other = visitor_declare(&f.at[0], "other", "topic=t");
@@ -293,9 +286,8 @@ static void test_messages_for_one_queue_change_neither_the_topic_nor_its_other_q
     assert_int_equal(partition_outcome(cluster, "t", 0).high_watermark, 0);
 }
 
-static void test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key(void **state)
+TEST(test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t order=key");
     test_publish_one(p, (struct publication){.exchange = "",
                                              .routing_key = "q",
@@ -305,9 +297,8 @@ static void test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key(void 
     assert_true(p->status[0] == ERR_INVALID_ARGUMENT && p->status[1] == 0);
 }
 
-static void test_scans_and_counts_cover_topic_and_inbox_after_a_restart(void **state)
+TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     publish_key(0);
     test_publish(p, "q", 2);
@@ -340,9 +331,8 @@ static void on_lease_call_done(void *data, int status)
 }
 
 /* Both messages are the first of their log. */
-static void test_receipts_distinguish_topic_and_inbox(void **state)
+TEST(test_receipts_distinguish_topic_and_inbox)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     publish_key(0);
     test_publish(p, "q", 1);
@@ -379,9 +369,8 @@ static struct cluster *declare_and_cut_off(unsigned stale)
 }
 
 /* The first publisher waits for the creation to complete, but the second one finds the inbox. */
-static void test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it(void **state)
+TEST(test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it)
 {
-    (void)state;
     unsigned controller = cluster_controller(cluster->nodes[0]->cluster) - 1;
     unsigned stale = (controller + 1) % LOCAL_NODES_MAX;
     struct cluster *view = declare_and_cut_off(stale);
@@ -444,21 +433,18 @@ static void produce_one(unsigned node, const struct topic_meta *t, uint32_t inde
     client_close(&c);
 }
 
-static void test_publish_waits_while_a_node_with_a_lease_lacks_the_partition(void **state)
+TEST(test_publish_waits_while_a_node_with_a_lease_lacks_the_partition)
 {
-    (void)state;
     check_added_partition(publish_one);
 }
 
-static void test_produce_waits_while_a_node_with_a_lease_lacks_the_partition(void **state)
+TEST(test_produce_waits_while_a_node_with_a_lease_lacks_the_partition)
 {
-    (void)state;
     check_added_partition(produce_one);
 }
 
-static void test_inbox_is_deleted_with_its_queue(void **state)
+TEST(test_inbox_is_deleted_with_its_queue)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     const struct metadata *m = cluster_metadata(cluster->nodes[0]->cluster);
     size_t partitions = metadata_partition_count(m);
@@ -470,27 +456,4 @@ static void test_inbox_is_deleted_with_its_queue(void **state)
     queue_delete_if(&f.at[0].session, &req, f.queue_id, false, false, on_inspected);
     assert_int_equal(await_call(cluster, &outcome), 0);
     assert_int_equal(metadata_partition_count(m), partitions);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_waiting_consumer_gets_only_committed_records_across_a_failover),
-        TEST(test_backlog_after_a_restart_has_only_committed_records),
-        TEST(test_drained_work_queue_keeps_no_markers_or_aborted_records),
-        TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest),
-        TEST(test_queue_without_hold_does_not_deliver_compacted_records_from_its_cache),
-        TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
-        TEST(test_messages_for_one_queue_change_neither_the_topic_nor_its_other_queues),
-        TEST(test_ordered_queue_rejects_a_sent_message_only_if_it_has_a_key),
-        TEST(test_scans_and_counts_cover_topic_and_inbox_after_a_restart),
-        TEST(test_receipts_distinguish_topic_and_inbox),
-        TEST(test_inbox_takes_no_message_while_a_node_with_a_lease_lacks_it),
-        TEST(test_publish_waits_while_a_node_with_a_lease_lacks_the_partition),
-        TEST(test_produce_waits_while_a_node_with_a_lease_lacks_the_partition),
-        TEST(test_inbox_is_deleted_with_its_queue),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,12 +9,10 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, SEVERAL_CHECKS_MS = 5000 };
 
@@ -163,7 +161,9 @@ static void await_callback(void)
     AWAIT(callbacks > 0);
 }
 
-static void test_reply_through_node_with_wrong_clock_does_not_expire(void **state)
+TEST_FIXTURE(NULL, local_nodes_tear_down);
+
+TEST(test_reply_through_node_with_wrong_clock_does_not_expire)
 {
     open_cluster(state);
     submit(RESULT_TTL_DEFAULT_MS);
@@ -180,7 +180,7 @@ static void test_reply_through_node_with_wrong_clock_does_not_expire(void **stat
 }
 
 /* Behind a port mapping, the metadata has only the outer port. */
-static void test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes(void **state)
+TEST(test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes)
 {
     open_cluster(state);
     for (unsigned i = 0; i < NODES; i++)
@@ -253,19 +253,8 @@ static bool callback_passes_silent_receivers(enum sabotage sabotage)
     return callbacks == 1;
 }
 
-static void test_silent_receivers_of_one_user_do_not_delay_the_callback_of_another(void **state)
+TEST_WITH(test_silent_receivers_of_one_user_do_not_delay_the_callback_of_another, NULL, NULL)
 {
-    (void)state;
     assert_true(callback_passes_silent_receivers(SABOTAGE_NONE));
     assert_false(callback_passes_silent_receivers(SABOTAGE_SHARE_IGNORED));
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_teardown(name, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_reply_through_node_with_wrong_clock_does_not_expire),
-        cmocka_unit_test(test_silent_receivers_of_one_user_do_not_delay_the_callback_of_another),
-        TEST(test_port_that_is_bound_but_not_advertised_is_forbidden_on_all_nodes)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

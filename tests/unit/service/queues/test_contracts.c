@@ -2,11 +2,9 @@
 #include "node/cluster/cluster.h"
 #include "node/service/schemas/registry.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 110 };
 
@@ -57,6 +55,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static void close_publisher(void)
 {
@@ -128,9 +128,8 @@ static double held_bytes(void)
     return local_nodes_metric(cluster, node, "flotilla_queue_publish_bytes");
 }
 
-static void test_violation_is_declined_and_others_keep_their_order(void **state)
+TEST(test_violation_is_declined_and_others_keep_their_order)
 {
-    (void)state;
     publish(FANOUT, "1x2");
     publish("missing", "3");
     publish("plain", "y");
@@ -150,9 +149,8 @@ static void test_violation_is_declined_and_others_keep_their_order(void **state)
     assert_true(held_bytes() == 0);
 }
 
-static void test_level_id_checks_only_the_prefix(void **state)
+TEST(test_level_id_checks_only_the_prefix)
 {
-    (void)state;
     uint64_t ids = visitor_declare(admin, "ids", "schema-validation=id schema-subject=checked-value");
     const unsigned char known[] = {0, 0, 0, 0, (unsigned char)schema_id, 'x'},
                         unknown[] = {0, 0, 0, 1, 0, '1'};
@@ -166,9 +164,8 @@ static void test_level_id_checks_only_the_prefix(void **state)
     assert_string_equal(content(ids), "xx");
 }
 
-static void test_destroyed_publisher_stores_more_messages_than_fit_one_check(void **state)
+TEST(test_destroyed_publisher_stores_more_messages_than_fit_one_check)
 {
-    (void)state;
     char bodies[1501] = "";
     for (size_t i = 0; i < sizeof bodies - 1; i++)
         bodies[i] = (char)('0' + i % 7);
@@ -187,9 +184,8 @@ static void on_bound(struct definition_req *req, int status)
 
 /* In the next four tests, a violation on an isolated node keeps its check waiting for the controller. */
 
-static void test_message_is_checked_for_a_queue_that_was_bound_during_its_check(void **state)
+TEST(test_message_is_checked_for_a_queue_that_was_bound_during_its_check)
 {
-    (void)state;
     register_schema("small-value", "{\"type\":\"integer\",\"maximum\":5}");
     uint64_t small = visitor_declare(&f.at[node], "small", "schema-validation=payload");
     sim_host_isolate(cluster->hosts[node]);
@@ -204,9 +200,8 @@ static void test_message_is_checked_for_a_queue_that_was_bound_during_its_check(
     assert_string_equal(content(small), "1");
 }
 
-static void test_message_times_out_during_its_check(void **state)
+TEST(test_message_times_out_during_its_check)
 {
-    (void)state;
     reopen_publisher((struct publisher_options){.timeout_ms = 100});
     sim_host_isolate(cluster->hosts[node]);
     publish(FANOUT, "x1");
@@ -219,9 +214,8 @@ static void test_message_times_out_during_its_check(void **state)
     assert_true(held_bytes() == 0);
 }
 
-static void test_undecided_message_does_not_stop_its_publisher(void **state)
+TEST(test_undecided_message_does_not_stop_its_publisher)
 {
-    (void)state;
     reopen_publisher((struct publisher_options){.stops_at_error = true});
     sim_host_isolate(cluster->hosts[node]);
     publish_body(FANOUT, "\0\0\0\1\0", SCHEMA_PREFIX_SIZE);
@@ -231,9 +225,8 @@ static void test_undecided_message_does_not_stop_its_publisher(void **state)
     assert_int_equal(test_publisher_await(p), 0);
 }
 
-static void test_node_stops_during_a_check(void **state)
+TEST(test_node_stops_during_a_check)
 {
-    (void)state;
     sim_host_isolate(cluster->hosts[node]);
     publish(FANOUT, "x");
     router_fixture_run(&f, 20);
@@ -243,18 +236,16 @@ static void test_node_stops_during_a_check(void **state)
     local_nodes_stop_node(cluster, node, false);
 }
 
-static void test_dead_letter_is_not_checked(void **state)
+TEST(test_dead_letter_is_not_checked)
 {
-    (void)state;
     visitor_declare(admin, "expiring", "ttl=0 dead-letter-queue=checked");
     publish("expiring", "x");
     test_publisher_confirm(p);
     assert_string_equal(content(checked), "x");
 }
 
-static void test_redrive_stops_at_a_violation_unless_it_is_leased(void **state)
+TEST(test_redrive_stops_at_a_violation_unless_it_is_leased)
 {
-    (void)state;
     const struct scan redrive = {SCAN_REDRIVE, .max_messages = 2, .target_queue_id = checked};
     publish("plain", "123");
     publish_body("plain", "xxxx", 4); /* The test receiver reads four bytes. */
@@ -276,22 +267,4 @@ static void test_redrive_stops_at_a_violation_unless_it_is_leased(void **state)
     test_receiver_expect(&f.receivers[0], 1);
     assert_int_equal(scan_all(plain, redrive), 0);
     assert_string_equal(content(checked), "123456");
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_violation_is_declined_and_others_keep_their_order),
-        TEST(test_level_id_checks_only_the_prefix),
-        TEST(test_destroyed_publisher_stores_more_messages_than_fit_one_check),
-        TEST(test_message_is_checked_for_a_queue_that_was_bound_during_its_check),
-        TEST(test_message_times_out_during_its_check),
-        TEST(test_undecided_message_does_not_stop_its_publisher),
-        TEST(test_node_stops_during_a_check),
-        TEST(test_dead_letter_is_not_checked),
-        TEST(test_redrive_stops_at_a_violation_unless_it_is_leased),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,8 @@
 /* Tests consumers whose client grants credit, and their drains, on three simulated nodes. */
 #include "proto/queue/attempts.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11 };
 
@@ -61,9 +59,17 @@ static unsigned drain(uint32_t credit)
     return r->count - before;
 }
 
-static void test_credit_limits_leases_whatever_is_settled(void **state)
+#define TEST_ON_ONE_AND_THREE_PARTITIONS(name)                                                               \
+    TEST_CASE(#name, name, set_up, router_fixture_tear_down, "");                                            \
+    TEST_CASE(#name " partitions=3", name, set_up, router_fixture_tear_down, "partitions=3");                \
+    TEST_FUNCTION(name)
+
+#define TEST_ON_QUEUE(name, settings)                                                                        \
+    TEST_CASE(#name, name, set_up, router_fixture_tear_down, settings);                                      \
+    TEST_FUNCTION(name)
+
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_credit_limits_leases_whatever_is_settled)
 {
-    (void)state;
     publish(10);
     test_receiver_expect(r, 0);
     assert_int_equal(in_flight(), 0);
@@ -76,9 +82,8 @@ static void test_credit_limits_leases_whatever_is_settled(void **state)
     test_receiver_expect(r, 10);
 }
 
-static void test_lowered_credit_returns_leases_without_an_attempt(void **state)
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_lowered_credit_returns_leases_without_an_attempt)
 {
-    (void)state;
     source_set_credit(receiver_source(r->receiver), 100);
     router_fixture_run(&f, SETTLE_MS);
     source_pause(receiver_source(r->receiver), true);
@@ -94,9 +99,8 @@ static void test_lowered_credit_returns_leases_without_an_attempt(void **state)
         assert_true(second->messages[i].ref.delivery == 1 && second->messages[i].failures == 0);
 }
 
-static void test_drain_finds_each_confirmed_message_and_leaves_no_credit(void **state)
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_drain_finds_each_confirmed_message_and_leaves_no_credit)
 {
-    (void)state;
     for (unsigned i = 0; i < 8; i++) {
         if (i % 2 == 1) { /* The credit is at the leader when the drain begins. */
             source_set_credit(receiver_source(r->receiver), 1);
@@ -112,25 +116,22 @@ static void test_drain_finds_each_confirmed_message_and_leaves_no_credit(void **
     assert_int_equal(drain(1000), 2);
 }
 
-static void test_drain_beyond_the_window_delivers_everything(void **state)
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_drain_beyond_the_window_delivers_everything)
 {
-    (void)state;
     p->padding = 500000;
     publish(20);
     assert_int_equal(drain(1000), 20);
 }
 
-static void test_drain_during_an_election_waits_for_the_leader(void **state)
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_drain_during_an_election_waits_for_the_leader)
 {
-    (void)state;
     publish(6);
     local_nodes_kill_node(cluster, f.leader);
     assert_int_equal(drain(1000), 6);
 }
 
-static void test_credit_outlives_the_leader(void **state)
+TEST_ON_ONE_AND_THREE_PARTITIONS(test_credit_outlives_the_leader)
 {
-    (void)state;
     source_set_credit(receiver_source(r->receiver), 5);
     publish(2);
     local_nodes_kill_node(cluster, f.leader);
@@ -148,9 +149,8 @@ static void reset_link_at(unsigned step)
     sim_link_reset(cluster->hosts[f.leader], cluster->hosts[f.follower]);
 }
 
-static void test_rewind_keeps_the_order_if_its_result_is_lost(void **state)
+TEST_ON_QUEUE(test_rewind_keeps_the_order_if_its_result_is_lost, "")
 {
-    (void)state;
     for (unsigned step = 0; step < RESET_STEPS; step++) {
         source_set_credit(receiver_source(r->receiver), 1);
         router_fixture_run(&f, SETTLE_MS);
@@ -166,9 +166,8 @@ static void test_rewind_keeps_the_order_if_its_result_is_lost(void **state)
     }
 }
 
-static void test_poll_keeps_the_order_if_the_result_of_a_return_is_lost(void **state)
+TEST_ON_QUEUE(test_poll_keeps_the_order_if_the_result_of_a_return_is_lost, "")
 {
-    (void)state;
     test_receiver_open(second, &f.at[f.follower], (struct receiver_options){.queue_id = f.queue_id});
     for (unsigned step = 0; step < RESET_STEPS; step++) {
         publish(2);
@@ -183,34 +182,11 @@ static void test_poll_keeps_the_order_if_the_result_of_a_return_is_lost(void **s
     }
 }
 
-static void test_last_attempt_is_not_isolated_by_default(void **state)
+TEST_ON_QUEUE(test_last_attempt_is_not_isolated_by_default, "max-attempts=2")
 {
-    (void)state;
     publish(2);
     assert_int_equal(drain(2), 2);
     receiver_settle(r->receiver, r->messages[1].ref, OUTCOME_UNRESPONSIVE, 0, NULL);
     assert_int_equal(drain(1), 1);
     assert_int_equal(r->messages[2].failures, 1);
-}
-
-#define TEST(name, settings)                                                                                 \
-    {                                                                                                        \
-#name " " settings, name, set_up, router_fixture_tear_down, (void *)settings                         \
-    }
-#define TEST_BOTH(name) TEST(name, ""), TEST(name, "partitions=3")
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST_BOTH(test_credit_limits_leases_whatever_is_settled),
-        TEST_BOTH(test_lowered_credit_returns_leases_without_an_attempt),
-        TEST_BOTH(test_drain_finds_each_confirmed_message_and_leaves_no_credit),
-        TEST_BOTH(test_drain_beyond_the_window_delivers_everything),
-        TEST_BOTH(test_drain_during_an_election_waits_for_the_leader),
-        TEST_BOTH(test_credit_outlives_the_leader),
-        TEST(test_rewind_keeps_the_order_if_its_result_is_lost, ""),
-        TEST(test_poll_keeps_the_order_if_the_result_of_a_return_is_lost, ""),
-        TEST(test_last_attempt_is_not_isolated_by_default, "max-attempts=2"),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

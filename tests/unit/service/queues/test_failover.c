@@ -1,10 +1,8 @@
 /* Tests that the queue router hides elections and lost connections from its clients. */
 #include "node/queue/engine.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11 };
 
@@ -19,6 +17,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 enum { RANDOM_SEEDS = 4 };
 
@@ -48,9 +48,8 @@ static void start_traffic(void)
     keep_publishing(20);
 }
 
-static void test_leader_killed_loses_and_repeats_nothing(void **state)
+TEST(test_leader_killed_loses_and_repeats_nothing)
 {
-    (void)state;
     start_traffic();
     local_nodes_kill_node(cluster, f.leader);
     keep_publishing(100);
@@ -58,9 +57,8 @@ static void test_leader_killed_loses_and_repeats_nothing(void **state)
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_publish_resends_total") > 0);
 }
 
-static void test_leader_stopped_and_restarted_loses_and_repeats_nothing(void **state)
+TEST(test_leader_stopped_and_restarted_loses_and_repeats_nothing)
 {
-    (void)state;
     start_traffic();
     local_nodes_stop_node(cluster, f.leader, true);
     keep_publishing(20);
@@ -72,9 +70,8 @@ static void test_leader_stopped_and_restarted_loses_and_repeats_nothing(void **s
     expect_exactly_once();
 }
 
-static void test_leases_outlive_the_leader(void **state)
+TEST(test_leases_outlive_the_leader)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_publish(p, "q", 5);
@@ -87,9 +84,8 @@ static void test_leases_outlive_the_leader(void **state)
     assert_int_equal(second->count, 0);
 }
 
-static void test_node_death_returns_its_leases(void **state)
+TEST(test_node_death_returns_its_leases)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(second, &f.at[f.other_follower], f.queue_id, 0);
     test_publish(p, "q", 5);
@@ -101,9 +97,8 @@ static void test_node_death_returns_its_leases(void **state)
     assert_true(r->messages[0].ref.delivery == 2 && r->messages[0].failures == 1);
 }
 
-static void test_long_isolation_is_reported_as_lost_leases(void **state)
+TEST(test_long_isolation_is_reported_as_lost_leases)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 3);
     test_publish(p, "q", 3);
@@ -127,9 +122,8 @@ static void restart_with_seed(uint64_t seed)
 }
 
 /* An excess lease would keep its message from other consumers for as long as this one is busy. */
-static void test_resent_lease_counts_against_the_prefetch(void **state)
+TEST(test_resent_lease_counts_against_the_prefetch)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.other_follower], f.queue_id, 1);
     router_fixture_run(&f, 100);
@@ -173,9 +167,8 @@ static void inject_fault(void)
     sim_heal_all(sim);
 }
 
-static void test_random_faults_lose_and_repeat_nothing(void **state)
+TEST(test_random_faults_lose_and_repeat_nothing)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
         restart_with_seed(seed);
         start_traffic();
@@ -247,9 +240,8 @@ static bool drain_step(void)
     return acknowledged == p->sent;
 }
 
-static void test_random_consumers_acknowledge_each_message_once(void **state)
+TEST(test_random_consumers_acknowledge_each_message_once)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
         restart_with_seed(seed);
         memset(is_acknowledged, 0, sizeof is_acknowledged);
@@ -277,9 +269,8 @@ static void poll_for(unsigned seconds)
     }
 }
 
-static void test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry(void **state)
+TEST(test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1 expires=2s");
     sim_host_isolate(cluster->hosts[f.leader]);
     router_fixture_run(&f, 3000);
@@ -306,17 +297,15 @@ static void fail_on_cut_off_leader(const char *settings)
     assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).moving, 1);
 }
 
-static void test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown(void **state)
+TEST(test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown)
 {
-    (void)state;
     fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter-exchange=amq.fanout");
     local_nodes_stop_node(cluster, f.leader, true);
     sim_heal_all(cluster->sim);
 }
 
-static void test_cut_off_leader_drops_a_message_once_its_settings_are_confirmed(void **state)
+TEST(test_cut_off_leader_drops_a_message_once_its_settings_are_confirmed)
 {
-    (void)state;
     fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter=drop");
     sim_heal_all(cluster->sim);
     router_fixture_run(&f, 5000);
@@ -328,45 +317,15 @@ static void on_altered(struct definition_req *req, int status)
     *(struct call_outcome *)req->data = (struct call_outcome){true, status};
 }
 
-static void test_cut_off_leader_keeps_a_message_whose_limit_was_raised(void **state)
+TEST(test_cut_off_leader_keeps_a_message_whose_limit_was_raised)
 {
     static const struct queue_setting raised = {"max-attempts", "2"};
     struct call_outcome outcome = {0};
     struct definition_req req = {.data = &outcome};
-    (void)state;
     fail_on_cut_off_leader("replicas=1 max-attempts=1 dead-letter=drop");
     queue_alter(&f.at[f.follower].session, &req, VHOST_DEFAULT, "q", &raised, 1, on_altered);
     assert_int_equal(await_call(cluster, &outcome), 0);
     sim_heal_all(cluster->sim);
     router_fixture_run(&f, 5000);
     assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).ready, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_leader_killed_loses_and_repeats_nothing, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_leader_stopped_and_restarted_loses_and_repeats_nothing, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_leases_outlive_the_leader, set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_resent_lease_counts_against_the_prefetch, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_node_death_returns_its_leases, set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_long_isolation_is_reported_as_lost_leases, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_random_faults_lose_and_repeat_nothing, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_random_consumers_acknowledge_each_message_once, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_cut_off_leader_drops_a_message_once_its_settings_are_confirmed,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_cut_off_leader_keeps_a_message_whose_limit_was_raised, set_up,
-                                        router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

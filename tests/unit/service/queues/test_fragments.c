@@ -2,8 +2,9 @@
 #include "node/storage/segment/fragment.h"
 #include "proto/queue/message.h"
 #include "proto/util/units.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_clients.h"
+
+#include "tests/runner/c_test.h"
 
 enum { MESSAGES = 1000, BODY_BYTES = 3000, DELAY_MS = 20000, READ_BYTES_MAX = 16 * 1024 };
 
@@ -56,9 +57,8 @@ static void expect_small_reads(uint64_t read_before, unsigned received_before)
 }
 
 /* With max-bytes, the timer reads the records too. */
-static void test_delayed_messages_after_a_restart_read_only_their_records(void **state)
+TEST(test_delayed_messages_after_a_restart_read_only_their_records)
 {
-    (void)state;
     for (int has_limit = 0; has_limit < 2; has_limit++) {
         uint64_t id = publish(has_limit ? "max-bytes=1000000000" : "", true);
         local_nodes_stop_node(cluster, 0, true);
@@ -72,9 +72,8 @@ static void test_delayed_messages_after_a_restart_read_only_their_records(void *
     }
 }
 
-static void test_retried_messages_read_only_their_fragments(void **state)
+TEST(test_retried_messages_read_only_their_fragments)
 {
-    (void)state;
     test_consume(&receiver, &visitor, publish("", false), MESSAGES);
     test_receiver_expect(&receiver, MESSAGES);
     for (unsigned i = 0; i < MESSAGES; i++)
@@ -84,9 +83,8 @@ static void test_retried_messages_read_only_their_fragments(void **state)
     expect_small_reads(sim_disk_read_bytes(cluster->hosts[0]), MESSAGES);
 }
 
-static void test_fragment_with_any_flipped_bit_is_rejected_or_unchanged(void **state)
+TEST(test_fragment_with_any_flipped_bit_is_rejected_or_unchanged)
 {
-    (void)state;
     struct sim *sim = sim_create(1);
     struct env *env = sim_host_env(sim_host_create(sim, "host"));
     unsigned char batch[BATCH_HEADER_SIZE + 30] = {0};
@@ -117,14 +115,4 @@ static void test_fragment_with_any_flipped_bit_is_rejected_or_unchanged(void **s
     buf_unref(intact);
     env_file_close(env, file);
     sim_destroy(sim);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_delayed_messages_after_a_restart_read_only_their_records),
-        cmocka_unit_test(test_retried_messages_read_only_their_fragments),
-        cmocka_unit_test(test_fragment_with_any_flipped_bit_is_rejected_or_unchanged),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,11 +10,9 @@
 #include "proto/queue/message.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, IDS = 160, BURST = 8, IDS_IN_MEMORY = 32, BODY_BYTES = 8192, PATH_SIZE = 512 };
 
@@ -38,6 +36,8 @@ static int set_up(void **state)
     router_fixture_declare(f, "dedup-window=5m dead-letter=drop");
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static void note_target(void *found, struct partition *p)
 {
@@ -150,9 +150,8 @@ static void start_and_elect(unsigned node)
     elect(node);
 }
 
-static void test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot(void **state)
+TEST(test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot)
 {
-    (void)state;
     local_nodes_stop_node(cluster, f->other_follower, false);
     store_and_consume();
     AWAIT(log_bytes(f->leader) + log_bytes(f->follower) < IDS * BODY_BYTES / 16);
@@ -162,9 +161,8 @@ static void test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot(void
     publish_all(true);
 }
 
-static void test_runs_are_merged_and_expire_on_every_replica(void **state)
+TEST(test_runs_are_merged_and_expire_on_every_replica)
 {
-    (void)state;
     publish_all(false);
     for (unsigned i = 0; i < NODES; i++)
         AWAIT(count_runs(i, false) == 6); /* 39 chunks are 16 + 16 + 4 + 1 + 1 + 1. */
@@ -174,9 +172,8 @@ static void test_runs_are_merged_and_expire_on_every_replica(void **state)
     publish_all(false);
 }
 
-static void test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt(void **state)
+TEST(test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt)
 {
-    (void)state;
     publish_all(false);
     router_fixture_run(f, 1000);
     unsigned runs = count_runs(f->leader, true);
@@ -190,9 +187,8 @@ static void test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt(
     publish_all(true);
 }
 
-static void test_replica_reports_that_it_is_loading_during_a_rebuild(void **state)
+TEST(test_replica_reports_that_it_is_loading_during_a_rebuild)
 {
-    (void)state;
     const struct consensus *peer = partition_consensus(replica(f->follower));
     uint64_t id = partition_group_id(replica(f->leader));
     publish_all(false);
@@ -204,9 +200,8 @@ static void test_replica_reports_that_it_is_loading_during_a_rebuild(void **stat
     AWAIT(!consensus_peer_is_loading(peer, f->leader + 1, id));
 }
 
-static void test_compaction_keeps_the_chunks(void **state)
+TEST(test_compaction_keeps_the_chunks)
 {
-    (void)state;
     struct client c;
     uint8_t id[16];
     local_nodes_connect(cluster, 0, &c);
@@ -232,9 +227,8 @@ static void fill_disk(unsigned node)
     sim_disk_capacity(cluster->hosts[node], (UINT64_C(1) << 40) - free_bytes);
 }
 
-static void test_full_disks_free_the_segments_behind_chunks(void **state)
+TEST(test_full_disks_free_the_segments_behind_chunks)
 {
-    (void)state;
     store_and_consume();
     for (unsigned i = 0; i < NODES; i++) {
         assert_true(log_bytes(i) > IDS * BODY_BYTES);
@@ -253,9 +247,8 @@ static void delete_chunk_entries(unsigned node)
     assert_true(log_first_index(log) > retention_kept_index(replica(node)));
 }
 
-static void test_leader_restores_deleted_entries_from_its_index(void **state)
+TEST(test_leader_restores_deleted_entries_from_its_index)
 {
-    (void)state;
     local_nodes_stop_node(cluster, f->other_follower, false);
     store_and_consume();
     delete_chunk_entries(f->leader);
@@ -274,9 +267,8 @@ static bool offers_image(struct partition *p)
     return is_taken;
 }
 
-static void test_backup_waits_until_deleted_entries_are_restored(void **state)
+TEST(test_backup_waits_until_deleted_entries_are_restored)
 {
-    (void)state;
     store_and_consume();
     delete_chunk_entries(f->leader);
     assert_false(offers_image(replica(f->leader)));
@@ -304,9 +296,8 @@ static void lose_ids_on_leader(void)
     assert_true(local_nodes_has_logged(cluster, f->leader, "recent ids are missing"));
 }
 
-static void test_leader_without_ids_rejects_messages_with_ids_until_they_expire(void **state)
+TEST(test_leader_without_ids_rejects_messages_with_ids_until_they_expire)
 {
-    (void)state;
     lose_ids_on_leader();
     struct partition *p = replica(f->leader);
     test_publish(publisher, "q", 1);
@@ -317,9 +308,8 @@ static void test_leader_without_ids_rejects_messages_with_ids_until_they_expire(
     publish_all(false);
 }
 
-static void test_leader_without_ids_yields_until_it_has_them_again(void **state)
+TEST(test_leader_without_ids_yields_until_it_has_them_again)
 {
-    (void)state;
     lose_ids_on_leader();
     count_loading(f->other_follower, -1);
     AWAIT(partition_leader_term(replica(f->other_follower)) != 0);
@@ -328,9 +318,8 @@ static void test_leader_without_ids_yields_until_it_has_them_again(void **state)
     publish_all(true);
 }
 
-static void test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction(void **state)
+TEST(test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction)
 {
-    (void)state;
     lose_ids_on_leader(); /* No copy arrives. */
     struct raft_group *g = replica(f->follower)->group;
     uint64_t kept_index = raft_group_kept_index(g);
@@ -366,9 +355,8 @@ static bool log_has_text(unsigned node, const char *text)
     return is_found;
 }
 
-static void test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk(void **state)
+TEST(test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk)
 {
-    (void)state;
     static const char secret[] = HEADER_DEDUP_ID "\x02"
                                                  "0"; /* The header of the first record. */
     struct client c;
@@ -428,9 +416,8 @@ static int64_t produce_twice(unsigned node, int64_t key)
     return reqs[0].base_offset;
 }
 
-static void test_idempotency_keys_exceed_the_memory_and_have_their_own_window(void **state)
+TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window)
 {
-    (void)state;
     unsigned node = f->other_follower;
     for (int64_t key = 0; key < 2 * IDS_IN_MEMORY; key++)
         assert_int_equal(produce_twice(f->leader, key), key);
@@ -444,26 +431,4 @@ static void test_idempotency_keys_exceed_the_memory_and_have_their_own_window(vo
     router_fixture_run(f, 60000);
     assert_int_equal(produce_twice(visitor_find_leader(&f->at[f->follower], f->queue_id), 0),
                      2 * IDS_IN_MEMORY);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_ids_outlast_their_segments_and_reach_a_replica_by_snapshot),
-        TEST(test_runs_are_merged_and_expire_on_every_replica),
-        TEST(test_corrupt_index_fails_only_messages_with_ids_until_it_is_rebuilt),
-        TEST(test_replica_reports_that_it_is_loading_during_a_rebuild),
-        TEST(test_compaction_keeps_the_chunks),
-        TEST(test_full_disks_free_the_segments_behind_chunks),
-        TEST(test_leader_restores_deleted_entries_from_its_index),
-        TEST(test_full_replica_frees_its_segments_but_still_keeps_chunks_from_compaction),
-        TEST(test_backup_waits_until_deleted_entries_are_restored),
-        TEST(test_leader_without_ids_rejects_messages_with_ids_until_they_expire),
-        TEST(test_leader_without_ids_yields_until_it_has_them_again),
-        TEST(test_erasure_removes_deleted_record_that_a_chunk_holds_on_disk),
-        TEST(test_idempotency_keys_exceed_the_memory_and_have_their_own_window),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,8 +4,9 @@
 #include "node/service/queues/consume/leases.h"
 #include "proto/queue/attempts.h"
 #include "tests/unit/monitoring_of.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
+
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11, MESSAGES = 200, POISON = 77 };
 
@@ -20,6 +21,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static void publish(unsigned count)
 {
@@ -63,27 +66,23 @@ static void check_crashes_cost_one_message(const char *settings, unsigned attemp
     assert_int_equal(stats().dead_lettered, 1);
 }
 
-static void test_crashing_consumer_loses_only_the_poison(void **state)
+TEST(test_crashing_consumer_loses_only_the_poison)
 {
-    (void)state;
     check_crashes_cost_one_message("max-attempts=5", 5);
 }
 
-static void test_crashing_consumer_of_partitions_loses_only_the_poison(void **state)
+TEST(test_crashing_consumer_of_partitions_loses_only_the_poison)
 {
-    (void)state;
     check_crashes_cost_one_message("max-attempts=2 partitions=4", 2);
 }
 
-static void test_poison_with_two_attempts_alone_gets_no_further_one(void **state)
+TEST(test_poison_with_two_attempts_alone_gets_no_further_one)
 {
-    (void)state;
     check_crashes_cost_one_message("max-attempts=7", 7);
 }
 
-static void test_deliveries_shrink_near_the_limit(void **state)
+TEST(test_deliveries_shrink_near_the_limit)
 {
-    (void)state;
     static const unsigned sizes[] = {MESSAGES, 64, 16, 4, 1};
     router_fixture_declare(&f, "max-attempts=5");
     publish(MESSAGES);
@@ -95,9 +94,8 @@ static void test_deliveries_shrink_near_the_limit(void **state)
 }
 
 /* Each consumer completes one message, and is lost before its application has seen the next. */
-static void test_consumers_that_are_lost_after_one_message_cause_no_dead_letter(void **state)
+TEST(test_consumers_that_are_lost_after_one_message_cause_no_dead_letter)
 {
-    (void)state;
     enum { COUNT = 30 };
     router_fixture_declare(&f, "max-attempts=10");
     publish(COUNT);
@@ -124,9 +122,8 @@ static void fail_first_of_two(const char *settings, enum message_outcome outcome
     router_fixture_run(&f, SETTLE_MS);
 }
 
-static void test_last_attempt_after_a_reported_failure_stops_nothing(void **state)
+TEST(test_last_attempt_after_a_reported_failure_stops_nothing)
 {
-    (void)state;
     fail_first_of_two("max-attempts=2 backoff-on=none lease=1h", OUTCOME_RETRY);
     publish(5);
     test_receiver_expect(r, 8);
@@ -161,15 +158,13 @@ static void check_latest_failure_decides(bool crashes_last)
     assert_int_equal(r->messages[0].failures, 2);
 }
 
-static void test_crash_after_a_reported_failure_isolates_across_an_election(void **state)
+TEST(test_crash_after_a_reported_failure_isolates_across_an_election)
 {
-    (void)state;
     check_latest_failure_decides(true);
 }
 
-static void test_reported_failure_after_a_crash_isolates_nothing_across_an_election(void **state)
+TEST(test_reported_failure_after_a_crash_isolates_nothing_across_an_election)
 {
-    (void)state;
     check_latest_failure_decides(false);
 }
 
@@ -181,9 +176,8 @@ static void extend_for(unsigned index, unsigned seconds)
     }
 }
 
-static void test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer(void **state)
+TEST(test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer)
 {
-    (void)state;
     fail_first_of_two("max-attempts=2 backoff-on=none lease=3s", OUTCOME_UNRESPONSIVE);
     test_receiver_open(
         second, &f.at[f.leader],
@@ -198,9 +192,8 @@ static void test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer(voi
     assert_true(r->messages[2].failures == 1 && r->lost == 0);
 }
 
-static void test_long_jobs_stop_a_consumer_only_for_a_while(void **state)
+TEST(test_long_jobs_stop_a_consumer_only_for_a_while)
 {
-    (void)state;
     fail_first_of_two("max-attempts=2 backoff-on=none lease=1h", OUTCOME_UNRESPONSIVE);
     publish(1);
     test_receiver_expect(r, 2);
@@ -210,9 +203,8 @@ static void test_long_jobs_stop_a_consumer_only_for_a_while(void **state)
     test_receiver_expect(r, 4);
 }
 
-static void test_slow_consumer_gets_every_last_attempt_in_time(void **state)
+TEST(test_slow_consumer_gets_every_last_attempt_in_time)
 {
-    (void)state;
     router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1s");
     publish(20);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
@@ -256,9 +248,8 @@ static unsigned receive(int64_t lease_ms)
     return received;
 }
 
-static void test_receive_has_one_last_attempt_or_none(void **state)
+TEST(test_receive_has_one_last_attempt_or_none)
 {
-    (void)state;
     router_fixture_declare(&f, "max-attempts=2 backoff-on=none partitions=3");
     publish(12);
     assert_int_equal(receive(100), 12);
@@ -322,9 +313,8 @@ static void publish_suspects(unsigned count)
 }
 
 /* The worker polls at all nodes concurrently, and forgets its messages if one of them is the poison. */
-static void test_crashing_named_worker_loses_only_the_poison(void **state)
+TEST(test_crashing_named_worker_loses_only_the_poison)
 {
-    (void)state;
     enum { COUNT = 8, NODES = 3 };
     static struct worker_receive polls[NODES];
     router_fixture_declare(&f, "max-attempts=3 backoff-on=none lease=3s partitions=3");
@@ -343,9 +333,8 @@ static void test_crashing_named_worker_loses_only_the_poison(void **state)
     assert_int_equal(stats().dead_lettered, 1);
 }
 
-static void test_last_attempt_blocks_only_its_worker_across_an_election_until_it_is_overdue(void **state)
+TEST(test_last_attempt_blocks_only_its_worker_across_an_election_until_it_is_overdue)
 {
-    (void)state;
     router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1h");
     const struct session *session = &f.at[f.follower].session;
     struct session other_user = *session;
@@ -362,9 +351,8 @@ static void test_last_attempt_blocks_only_its_worker_across_an_election_until_it
     assert_true(late.count == 1 && late.refs[0].delivery == 1);
 }
 
-static void test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_lease(void **state)
+TEST(test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_lease)
 {
-    (void)state;
     struct worker_receive waiting;
     router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=10s");
     const struct session *session = &f.at[f.follower].session;
@@ -384,9 +372,8 @@ static void test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_leas
     assert_int_equal(stats().dead_lettered, 0);
 }
 
-static void test_last_attempt_does_not_expire_while_it_waits_for_its_named_worker(void **state)
+TEST(test_last_attempt_does_not_expire_while_it_waits_for_its_named_worker)
 {
-    (void)state;
     struct worker_receive waiting;
     router_fixture_declare(&f, "max-attempts=2 backoff-on=none lease=1s");
     const struct session *session = &f.at[f.follower].session;
@@ -408,9 +395,8 @@ static bool is_true(const void *flag)
     return *(const bool *)flag;
 }
 
-static void test_receive_of_a_closed_connection_uses_no_attempt(void **state)
+TEST(test_receive_of_a_closed_connection_uses_no_attempt)
 {
-    (void)state;
     router_fixture_declare(&f, "max-attempts=1");
     for (uint64_t attempt = 0; attempt < 2; attempt++) {
         bool has_hung_up = false;
@@ -431,9 +417,8 @@ static void test_receive_of_a_closed_connection_uses_no_attempt(void **state)
     }
 }
 
-static void test_dropped_output_uses_no_attempt(void **state)
+TEST(test_dropped_output_uses_no_attempt)
 {
-    (void)state;
     struct visitor client = f.at[0];
     router_fixture_declare(&f, "max-attempts=1");
     test_consume(r, &client, f.queue_id, 0);
@@ -475,9 +460,8 @@ static unsigned alerts_after(uint64_t ms)
     return count;
 }
 
-static void test_drop_at_the_limit_or_without_a_route_fires_an_alert(void **state)
+TEST(test_drop_at_the_limit_or_without_a_route_fires_an_alert)
 {
-    (void)state;
     router_fixture_declare(&f, "max-attempts=1 dead-letter=drop lease=1h");
     publish(2);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
@@ -496,11 +480,10 @@ static void on_deleted(struct definition_req *req, int status)
     *(bool *)req->data = status == 0;
 }
 
-static void test_drop_alert_outlives_its_queue(void **state)
+TEST(test_drop_alert_outlives_its_queue)
 {
     bool is_deleted = false;
     struct definition_req req = {.data = &is_deleted};
-    (void)state;
     router_fixture_declare(&f, "max-attempts=1 dead-letter=drop lease=1h");
     publish(1);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
@@ -510,53 +493,4 @@ static void test_drop_alert_outlives_its_queue(void **state)
     queue_delete(&f.at[0].session, &req, VHOST_DEFAULT, "q", on_deleted);
     assert_int_equal(alerts_after(10000), 1);
     assert_true(is_deleted);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_last_attempt_after_a_reported_failure_stops_nothing, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_crash_after_a_reported_failure_isolates_across_an_election,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_reported_failure_after_a_crash_isolates_nothing_across_an_election, set_up,
-            router_fixture_tear_down),
-
-        cmocka_unit_test_setup_teardown(test_crashing_consumer_loses_only_the_poison, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_crashing_consumer_of_partitions_loses_only_the_poison, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_poison_with_two_attempts_alone_gets_no_further_one, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumers_that_are_lost_after_one_message_cause_no_dead_letter,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_deliveries_shrink_near_the_limit, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_last_attempt_outwaits_its_lease_and_stops_no_other_consumer,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_long_jobs_stop_a_consumer_only_for_a_while, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_slow_consumer_gets_every_last_attempt_in_time, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_receive_has_one_last_attempt_or_none, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_drop_at_the_limit_or_without_a_route_fires_an_alert, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_drop_alert_outlives_its_queue, set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_receive_of_a_closed_connection_uses_no_attempt, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_dropped_output_uses_no_attempt, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_crashing_named_worker_loses_only_the_poison, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_last_attempt_blocks_only_its_worker_across_an_election_until_it_is_overdue, set_up,
-            router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_last_attempt_waits_for_its_named_worker_and_keeps_its_full_lease,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_last_attempt_does_not_expire_while_it_waits_for_its_named_worker,
-                                        set_up, router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

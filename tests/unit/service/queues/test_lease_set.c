@@ -1,10 +1,8 @@
 /* Compares lease sets with a plain table of members. */
 #include "node/base/prng.h"
 #include "node/service/queues/consume/lease_set.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, STEPS = 5000, OFFSETS = 48, DELIVERIES = 2, COUNT_MAX = 8 };
 
@@ -40,9 +38,8 @@ static void take_all(struct lease_set *set, struct lease_range range)
         assert_false(members[range.delivery][range.first + i]);
 }
 
-static void test_lease_set_after_random_changes_matches_table(void **state)
+TEST(test_lease_set_after_random_changes_matches_table)
 {
-    (void)state;
     struct lease_set set = {0};
     struct prng prng;
     prng_init(&prng, SEED);
@@ -60,10 +57,4 @@ static void test_lease_set_after_random_changes_matches_table(void **state)
         check(&set);
     }
     lease_set_clear(&set);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_lease_set_after_random_changes_matches_table)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,9 +4,10 @@
 #include "node/service/access/access_admin.h"
 #include "node/service/queue_router/router.h"
 #include "node/service/queues/consume/leases.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
+
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11, WAITERS = 200 };
 
@@ -24,6 +25,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static bool on_deliver(void *data, const struct delivery *d)
 {
@@ -79,9 +82,8 @@ static uint64_t requests_sent(unsigned node)
     return f.at[node].session.service->queue_router->last_id;
 }
 
-static void test_receive_covers_all_partitions_and_settlements_share_frames(void **state)
+TEST(test_receive_covers_all_partitions_and_settlements_share_frames)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     for (int i = 0; i < 6; i++)
         publish(175);
@@ -96,9 +98,8 @@ static void test_receive_covers_all_partitions_and_settlements_share_frames(void
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).acknowledged, received);
 }
 
-static void test_message_wakes_one_of_many_waiters(void **state)
+TEST(test_message_wakes_one_of_many_waiters)
 {
-    (void)state;
     static struct lease_receive waiters[WAITERS];
     router_fixture_declare(&f, "");
     for (int i = 0; i < WAITERS; i++) {
@@ -118,9 +119,8 @@ static void test_message_wakes_one_of_many_waiters(void **state)
     assert_int_equal(last_status, 0);
 }
 
-static void test_abandoned_and_declined_messages_return_uncounted(void **state)
+TEST(test_abandoned_and_declined_messages_return_uncounted)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=2");
     publish(2);
     publish(2);
@@ -143,9 +143,8 @@ static void test_abandoned_and_declined_messages_return_uncounted(void **state)
         assert_true(messages[i].ref.delivery == 1 && messages[i].failures == 0);
 }
 
-static void test_lease_of_zero_ends_immediately(void **state)
+TEST(test_lease_of_zero_ends_immediately)
 {
-    (void)state;
     router_fixture_declare(&f, "backoff-min=1ms");
     publish(1);
     struct lease_receive req = request(10, 100);
@@ -167,9 +166,8 @@ static bool exists_after(uint64_t ms)
     return view_queue(&f.at[f.leader].session, f.queue_id) != NULL;
 }
 
-static void test_expires_begins_after_the_last_lease_and_waiting_poll(void **state)
+TEST(test_expires_begins_after_the_last_lease_and_waiting_poll)
 {
-    (void)state;
     router_fixture_declare(&f, "expires=1s");
     publish(1);
     receive(request(1, 0));
@@ -180,9 +178,8 @@ static void test_expires_begins_after_the_last_lease_and_waiting_poll(void **sta
     assert_false(exists_after(600));
 }
 
-static void test_expires_pauses_while_any_node_is_frozen(void **state)
+TEST(test_expires_pauses_while_any_node_is_frozen)
 {
-    (void)state;
     router_fixture_declare(&f, "expires=3s");
     for (unsigned i = 0; i < cluster->count; i++) {
         sim_host_freeze(cluster->hosts[i]);
@@ -194,17 +191,15 @@ static void test_expires_pauses_while_any_node_is_frozen(void **state)
     assert_false(exists_after(10000));
 }
 
-static void test_expires_continues_without_a_node_that_has_exited(void **state)
+TEST(test_expires_continues_without_a_node_that_has_exited)
 {
-    (void)state;
     router_fixture_declare(&f, "expires=1s");
     local_nodes_kill_node(cluster, f.other_follower);
     assert_false(exists_after(3000));
 }
 
-static void test_expires_continues_without_a_node_that_stays_silent(void **state)
+TEST(test_expires_continues_without_a_node_that_stays_silent)
 {
-    (void)state;
     router_fixture_declare(&f, "expires=1s");
     sim_host_isolate(cluster->hosts[f.other_follower]);
     assert_true(exists_after(SILENT_NODE_WAIT_MS));
@@ -225,9 +220,8 @@ static void add_rule(struct acl rule)
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
-static void test_revoked_right_ends_a_waiter_and_rejects_calls(void **state)
+TEST(test_revoked_right_ends_a_waiter_and_rejects_calls)
 {
-    (void)state;
     struct visitor alice;
     router_fixture_declare(&f, "");
     visitor_init(&alice, cluster, f.follower, "alice");
@@ -243,9 +237,8 @@ static void test_revoked_right_ends_a_waiter_and_rejects_calls(void **state)
     assert_int_equal(acknowledge(&alice, (struct message_ref){.delivery = 1}, NULL), ERR_QUEUE_DENIED);
 }
 
-static void test_requests_without_a_leader_are_bounded_and_time_out(void **state)
+TEST(test_requests_without_a_leader_are_bounded_and_time_out)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     local_nodes_stop_node(cluster, f.leader, false);
     local_nodes_stop_node(cluster, f.other_follower, false);
@@ -267,9 +260,8 @@ static void test_requests_without_a_leader_are_bounded_and_time_out(void **state
     assert_int_equal(last_status, ERR_TIMED_OUT);
 }
 
-static void test_receive_at_a_limit_names_it(void **state)
+TEST(test_receive_at_a_limit_names_it)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     limit_override(local_nodes_env(cluster, f.follower), LIMIT_RECEIVES, 1);
     struct lease_receive waiting = request(1, 1000), rejected = waiting;
@@ -279,9 +271,8 @@ static void test_receive_at_a_limit_names_it(void **state)
     lease_receive_stop(&waiting);
 }
 
-static void test_receipt_parses_only_in_its_own_form(void **state)
+TEST_WITH(test_receipt_parses_only_in_its_own_form, NULL, NULL)
 {
-    (void)state;
     const struct lease_ref largest = {UINT64_MAX, {UINT32_MAX, UINT32_MAX - 1, INT64_MAX}};
     const char *const invalid[] = {"",         "1-0-0",    "1-0-0-0",        "1-0-0-1x",
                                    " 1-0-0-1", "1-0--1-1", "1-100000000-0-1"};
@@ -294,25 +285,4 @@ static void test_receipt_parses_only_in_its_own_form(void **state)
     assert_memory_equal(&ref, &largest, sizeof ref);
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
         assert_false(lease_receipt_parse(invalid[i], &ref));
-}
-
-#define CLUSTER_TEST(test) cmocka_unit_test_setup_teardown(test, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        CLUSTER_TEST(test_receive_covers_all_partitions_and_settlements_share_frames),
-        CLUSTER_TEST(test_message_wakes_one_of_many_waiters),
-        CLUSTER_TEST(test_abandoned_and_declined_messages_return_uncounted),
-        CLUSTER_TEST(test_lease_of_zero_ends_immediately),
-        CLUSTER_TEST(test_expires_begins_after_the_last_lease_and_waiting_poll),
-        CLUSTER_TEST(test_expires_pauses_while_any_node_is_frozen),
-        CLUSTER_TEST(test_expires_continues_without_a_node_that_has_exited),
-        CLUSTER_TEST(test_expires_continues_without_a_node_that_stays_silent),
-        CLUSTER_TEST(test_revoked_right_ends_a_waiter_and_rejects_calls),
-        CLUSTER_TEST(test_requests_without_a_leader_are_bounded_and_time_out),
-        CLUSTER_TEST(test_receive_at_a_limit_names_it),
-        cmocka_unit_test(test_receipt_parses_only_in_its_own_form),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

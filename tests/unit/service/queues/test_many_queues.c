@@ -6,20 +6,17 @@
 #include "node/queue/runtime_figures.h"
 #include "node/queue/runtime_internal.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void count_change(void *count, uint64_t id)
 {
     assert_int_equal(id, ++*(uint64_t *)count);
 }
 
-static void test_reader_gets_all_changes_or_must_compare_everything(void **state)
+TEST(test_reader_gets_all_changes_or_must_compare_everything)
 {
-    (void)state;
     const struct change_visitor visitor = {.queue = count_change};
     struct metadata *m = metadata_create();
     uint64_t cursor = 0, count = 0;
@@ -37,7 +34,7 @@ static void test_reader_gets_all_changes_or_must_compare_everything(void **state
     metadata_destroy(m);
 }
 
-static void test_figures_follow_an_active_queue_and_skip_most_idle_ones(void **state)
+TEST_WITH(test_figures_follow_an_active_queue_and_skip_most_idle_ones, NULL, router_fixture_tear_down)
 {
     enum { IDLE = 600, ROUNDS = 3 };
     static struct router_fixture f;
@@ -62,14 +59,4 @@ static void test_figures_follow_an_active_queue_and_skip_most_idle_ones(void **s
         assert_in_range(runtime->metrics.generation - visits, 1, IDLE / 2);
         router_fixture_run(&f, 2000);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_reader_gets_all_changes_or_must_compare_everything),
-        cmocka_unit_test_teardown(test_figures_follow_an_active_queue_and_skip_most_idle_ones,
-                                  router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

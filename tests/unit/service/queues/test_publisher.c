@@ -9,11 +9,9 @@
 #include "proto/partitioner.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11 };
 
@@ -28,6 +26,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 enum { MIB = 1024 * 1024 };
 
@@ -68,9 +68,8 @@ static double metric(const char *name)
     return local_nodes_metric(cluster, f.follower, name);
 }
 
-static void test_publish_on_follower_is_delivered_in_order(void **state)
+TEST(test_publish_on_follower_is_delivered_in_order)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     p->padding = 1000;
     test_publish(p, "q", 3000);
@@ -83,9 +82,8 @@ static void test_publish_on_follower_is_delivered_in_order(void **state)
     assert_true(metric("flotilla_queue_publish_bytes") == 0);
 }
 
-static void test_publish_largest_message_is_delivered(void **state)
+TEST(test_publish_largest_message_is_delivered)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     p->padding = MESSAGE_BODY_MAX - 4;
     test_publish(p, "q", 1);
@@ -97,9 +95,8 @@ static void test_publish_largest_message_is_delivered(void **state)
     test_receiver_expect_in_order(r, 1);
 }
 
-static void test_publish_replaces_reserved_headers(void **state)
+TEST(test_publish_replaces_reserved_headers)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
     const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
@@ -113,9 +110,8 @@ static void test_publish_replaces_reserved_headers(void **state)
     assert_string_equal(r->last_record, "k;a=1;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
 }
 
-static void test_publish_with_cc_and_bcc_reaches_each_queue_once(void **state)
+TEST(test_publish_with_cc_and_bcc_reaches_each_queue_once)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     uint64_t copy = visitor_declare(&f.at[0], "copy", ""), blind = visitor_declare(&f.at[0], "blind", "");
     const struct record_header cc = header(HEADER_CC, "copy");
@@ -127,9 +123,8 @@ static void test_publish_with_cc_and_bcc_reaches_each_queue_once(void **state)
     assert_true(ready(f.queue_id) == 1 && ready(copy) == 1 && ready(blind) == 1);
 }
 
-static void test_publish_to_fanout_reaches_each_kind_of_queue(void **state)
+TEST(test_publish_to_fanout_reaches_each_kind_of_queue)
 {
-    (void)state;
     create_test_topic(2);
     router_fixture_declare(&f, "");
     uint64_t a = visitor_declare(&f.at[0], "a", "topic=t"), b = visitor_declare(&f.at[0], "b", "topic=t");
@@ -144,9 +139,8 @@ static void test_publish_to_fanout_reaches_each_kind_of_queue(void **state)
     test_receiver_expect_in_order(r, 10);
 }
 
-static void test_publish_over_topic_limit_fails_alone(void **state)
+TEST(test_publish_over_topic_limit_fails_alone)
 {
-    (void)state;
     create_test_topic(1);
     router_fixture_declare(&f, "topic=t");
     for (unsigned i = 0; i < 5; i++) {
@@ -159,9 +153,8 @@ static void test_publish_over_topic_limit_fails_alone(void **state)
     assert_int_equal(ready(f.queue_id), 4);
 }
 
-static void test_publish_with_key_selects_kafka_partition(void **state)
+TEST(test_publish_with_key_selects_kafka_partition)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=4");
     char keys[16][4];
     for (unsigned i = 0; i < 16; i++) {
@@ -176,9 +169,8 @@ static void test_publish_with_key_selects_kafka_partition(void **state)
     }
 }
 
-static void test_publish_without_route_is_returned_if_mandatory(void **state)
+TEST(test_publish_without_route_is_returned_if_mandatory)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_publish_one(p, (struct publication){.routing_key = "absent", .is_mandatory = true});
     test_publish(p, "q", 1);
@@ -192,9 +184,8 @@ static void test_publish_without_route_is_returned_if_mandatory(void **state)
     assert_true(metric("flotilla_queue_publishes_unroutable_total") == 2);
 }
 
-static void test_publish_on_stale_node_catches_up_and_keeps_order(void **state)
+TEST(test_publish_on_stale_node_catches_up_and_keeps_order)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     visitor_declare(&f.at[0], "late", "");
     sim_host_isolate(cluster->hosts[f.follower]);
@@ -209,9 +200,8 @@ static void test_publish_on_stale_node_catches_up_and_keeps_order(void **state)
     test_receiver_expect_in_order(r, 2);
 }
 
-static void test_publisher_that_stops_at_error_discards_later_messages(void **state)
+TEST(test_publisher_that_stops_at_error_discards_later_messages)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     session_set_user(&f.at[f.follower].session, "alice");
     reopen_publisher((struct publisher_options){.stops_at_error = true});
@@ -227,9 +217,8 @@ static void test_publisher_that_stops_at_error_discards_later_messages(void **st
     assert_int_equal(ready(f.queue_id), 1);
 }
 
-static void test_publish_with_delay_is_delayed_unless_ordered(void **state)
+TEST(test_publish_with_delay_is_delayed_unless_ordered)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     visitor_declare(&f.at[0], "ordered", "order=key");
     test_publish_one(p, (struct publication){.routing_key = "q", .delay_ms = 5000});
@@ -241,9 +230,8 @@ static void test_publish_with_delay_is_delayed_unless_ordered(void **state)
     test_receiver_expect_in_order(r, 1);
 }
 
-static void test_publish_to_full_queue_rejects_the_excess(void **state)
+TEST(test_publish_to_full_queue_rejects_the_excess)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=3 overflow=reject-publish");
     test_publish(p, "q", 5);
     test_publisher_await(p);
@@ -258,9 +246,8 @@ static void test_publish_to_full_queue_rejects_the_excess(void **state)
     assert_int_equal(r->messages[3].number, 5);
 }
 
-static void test_publish_to_full_queue_dead_letters_the_excess(void **state)
+TEST(test_publish_to_full_queue_dead_letters_the_excess)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=2 overflow=reject-publish-dlx dead-letter-queue=dead");
     uint64_t dead = visitor_declare(&f.at[0], "dead", "");
     test_publish(p, "q", 3);
@@ -272,9 +259,8 @@ static void test_publish_to_full_queue_dead_letters_the_excess(void **state)
     assert_int_equal(r->messages[0].number, 2);
 }
 
-static void test_publish_behind_waiting_dead_letters_names_the_limit(void **state)
+TEST(test_publish_behind_waiting_dead_letters_names_the_limit)
 {
-    (void)state;
     visitor_declare(&f.at[0], "full", "max-length=0 overflow=reject-publish");
     router_fixture_declare(&f, "ttl=10ms max-length=2 overflow=reject-publish dead-letter-queue=full");
     test_publish(p, "q", 2);
@@ -292,9 +278,8 @@ static void test_publish_behind_waiting_dead_letters_names_the_limit(void **stat
     assert_non_null(strstr(p->error, "waiting_dead_letters"));
 }
 
-static void test_publish_with_repeated_id_is_stored_once(void **state)
+TEST(test_publish_with_repeated_id_is_stored_once)
 {
-    (void)state;
     router_fixture_declare(&f, "dedup-window=1m partitions=3");
     publish_with_header(HEADER_MESSAGE_ID, "a");
     publish_with_header(HEADER_MESSAGE_ID, "a");
@@ -307,9 +292,8 @@ static void test_publish_with_repeated_id_is_stored_once(void **state)
     assert_int_equal(ready(f.queue_id), 2);
 }
 
-static void test_publish_that_repeats_a_rejected_id_is_not_confirmed(void **state)
+TEST(test_publish_that_repeats_a_rejected_id_is_not_confirmed)
 {
-    (void)state;
     router_fixture_declare(&f, "dedup-window=1m max-length=1 overflow=reject-publish");
     publish_with_header(HEADER_MESSAGE_ID, "a");
     test_publisher_confirm(p);
@@ -326,9 +310,8 @@ static void find_disk_alert(void *message, const struct alert *alert)
         strcpy(message, alert->message);
 }
 
-static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **state)
+TEST(test_backlog_of_transient_queue_fills_the_disk_and_arrives)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     uint64_t queue_id = visitor_declare_exclusive(&f.at[f.leader], "x");
     sim_disk_capacity(cluster->hosts[f.leader], 160 * MIB);
@@ -356,9 +339,8 @@ static void test_backlog_of_transient_queue_fills_the_disk_and_arrives(void **st
     assert_int_equal(test_publisher_await(p), 0);
 }
 
-static void test_publish_to_deleted_queue_succeeds(void **state)
+TEST(test_publish_to_deleted_queue_succeeds)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     sim_host_freeze(cluster->hosts[f.leader]);
     test_publish(p, "q", 2);
@@ -370,9 +352,8 @@ static void test_publish_to_deleted_queue_succeeds(void **state)
     sim_host_thaw(cluster->hosts[f.leader]);
 }
 
-static void test_publish_after_timeout_continues_without_duplicates(void **state)
+TEST(test_publish_after_timeout_continues_without_duplicates)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     reopen_publisher((struct publisher_options){.timeout_ms = 2000});
     test_publish(p, "q", 1);
@@ -389,9 +370,8 @@ static void test_publish_after_timeout_continues_without_duplicates(void **state
     assert_true(r->messages[1].number == 2 && r->messages[2].number == 3);
 }
 
-static void test_publish_after_lost_batch_starts_new_epoch(void **state)
+TEST(test_publish_after_lost_batch_starts_new_epoch)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     reopen_publisher((struct publisher_options){.timeout_ms = 500});
     test_publish(p, "q", 1);
@@ -410,9 +390,8 @@ static void test_publish_after_lost_batch_starts_new_epoch(void **state)
     assert_int_equal(r->messages[1].number, 2);
 }
 
-static void test_publisher_of_stalled_queue_is_full_and_others_continue(void **state)
+TEST(test_publisher_of_stalled_queue_is_full_and_others_continue)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     uint64_t healthy = visitor_declare_exclusive(&f.at[f.follower], "healthy");
     local_nodes_stop_node(cluster, f.leader, false);
@@ -436,9 +415,8 @@ static void test_publisher_of_stalled_queue_is_full_and_others_continue(void **s
     }
 }
 
-static void test_publish_on_full_disk_waits_or_fails(void **state)
+TEST(test_publish_on_full_disk_waits_or_fails)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     struct test_publisher *waiting = &f.publishers[1];
     test_publisher_open(waiting, &f.at[f.follower],
@@ -460,11 +438,10 @@ static void test_publish_on_full_disk_waits_or_fails(void **state)
     assert_int_equal(ready(f.queue_id), p->sent - 2 + 2);
 }
 
-static void test_inbox_at_limit_on_definitions_is_retried_with_pauses(void **state)
+TEST(test_inbox_at_limit_on_definitions_is_retried_with_pauses)
 {
     enum { QUEUES = 4 };
     static const char *const names[QUEUES] = {"a", "b", "c", "d"};
-    (void)state;
     create_test_topic(1);
     for (unsigned i = 0; i < QUEUES; i++) {
         visitor_declare(&f.at[0], names[i], "topic=t");
@@ -488,7 +465,7 @@ static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose,
     return rejection != 0 ? error_set(error, rejection, "limit and remedy") : 0;
 }
 
-static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **state)
+TEST(test_publish_that_leader_keeps_rejecting_gets_the_reason)
 {
     static const struct {
         int rejection, reported;
@@ -498,7 +475,6 @@ static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **stat
                  {ERR_NO_SPACE, ERR_READ_ONLY, false, true},
                  {ERR_OVERLOADED, ERR_OVERLOADED, true, true},
                  {ERR_NOT_ENOUGH_REPLICAS, ERR_NOT_ENOUGH_REPLICAS, true, true}};
-    (void)state;
     router_fixture_declare(&f, "");
     struct test_publisher *waiting = &f.publishers[1];
     test_publisher_open(waiting, &f.at[f.follower],
@@ -525,9 +501,8 @@ static void test_publish_that_leader_keeps_rejecting_gets_the_reason(void **stat
     }
 }
 
-static void test_full_queue_does_not_hide_failure_of_another_queue(void **state)
+TEST(test_full_queue_does_not_hide_failure_of_another_queue)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1 max-length=0 overflow=reject-publish");
     unsigned stalled = visitor_find_leader(&f.at[0], visitor_declare(&f.at[0], "other", "replicas=1"));
     assert_int_not_equal(stalled, f.leader);
@@ -539,10 +514,9 @@ static void test_full_queue_does_not_hide_failure_of_another_queue(void **state)
     assert_int_equal(test_publisher_await(p), ERR_OVERLOADED);
 }
 
-static void test_batch_is_not_stored_again_after_its_producer_expired(void **state)
+TEST(test_batch_is_not_stored_again_after_its_producer_expired)
 {
     enum { EXPIRY_MS = 4000 };
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     struct broker *leader = cluster->nodes[f.leader]->service.broker;
     leader->options.producer_expiry_ms = cluster->nodes[f.follower]->config.producer_expiry_ms = EXPIRY_MS;
@@ -570,9 +544,8 @@ static void test_batch_is_not_stored_again_after_its_producer_expired(void **sta
     }
 }
 
-static void test_publisher_destroyed_still_stores_its_messages(void **state)
+TEST(test_publisher_destroyed_still_stores_its_messages)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_publish(p, "absent", 1);
     test_publish(p, "q", 2);
@@ -589,9 +562,8 @@ static void count_reply(void *data, const struct record *reply)
     assert_int_equal(message_number(reply), (*count)++);
 }
 
-static void test_reply_reaches_address_on_another_node_until_it_closes(void **state)
+TEST(test_reply_reaches_address_on_another_node_until_it_closes)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     unsigned count = 0;
     struct reply_address *address = reply_address_open(&f.at[f.leader].session, count_reply, &count);
@@ -610,9 +582,8 @@ static void test_reply_reaches_address_on_another_node_until_it_closes(void **st
     assert_true(count == 40 && metric("flotilla_queue_replies_dropped_total") == 1);
 }
 
-static void test_reply_dropped_at_the_limit_is_counted(void **state)
+TEST(test_reply_dropped_at_the_limit_is_counted)
 {
-    (void)state;
     enum { BURST = 5 };
     router_fixture_declare(&f, "");
     unsigned count = 0;
@@ -626,9 +597,8 @@ static void test_reply_dropped_at_the_limit_is_counted(void **state)
     reply_address_close(address);
 }
 
-static void test_publish_without_route_on_cut_off_node_is_not_confirmed(void **state)
+TEST(test_publish_without_route_on_cut_off_node_is_not_confirmed)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     reopen_publisher((struct publisher_options){.timeout_ms = 5000});
     sim_host_isolate(cluster->hosts[f.follower]);
@@ -638,9 +608,8 @@ static void test_publish_without_route_on_cut_off_node_is_not_confirmed(void **s
     sim_heal_all(cluster->sim);
 }
 
-static void test_publish_whose_copies_exceed_the_limit_is_rejected(void **state)
+TEST(test_publish_whose_copies_exceed_the_limit_is_rejected)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     for (char name[] = "a"; name[0] < 'a' + 16; name[0]++) {
         visitor_declare_exclusive(&f.at[f.follower], name);
@@ -653,9 +622,8 @@ static void test_publish_whose_copies_exceed_the_limit_is_rejected(void **state)
     assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
 }
 
-static void test_dead_letter_without_route_is_dropped_after_catch_up(void **state)
+TEST(test_dead_letter_without_route_is_dropped_after_catch_up)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=0 dead-letter-exchange=amq.fanout");
     test_publish(p, "q", 3);
     test_publisher_confirm(p);
@@ -696,10 +664,9 @@ static uint64_t publish_costly_messages(enum sabotage sabotage)
     return pace_peak_cost(env);
 }
 
-static void test_costly_routing_takes_turns_up_to_a_limit(void **state)
+TEST(test_costly_routing_takes_turns_up_to_a_limit)
 {
     const char *keys[1000];
-    (void)state;
     router_fixture_declare(&f, "");
     bind_costly_patterns();
     assert_true(publish_costly_messages(SABOTAGE_NONE) < 3 * PACE_ITERATION_COST);
@@ -712,77 +679,4 @@ static void test_costly_routing_takes_turns_up_to_a_limit(void **state)
                .exchange = "amq.topic", .routing_key = "", .hidden_keys = keys, .hidden_key_count = 1000});
     assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
     assert_int_equal(ready(f.queue_id), 80);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_publish_on_follower_is_delivered_in_order, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_largest_message_is_delivered, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_replaces_reserved_headers, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_with_cc_and_bcc_reaches_each_queue_once, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_fanout_reaches_each_kind_of_queue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_over_topic_limit_fails_alone, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_with_key_selects_kafka_partition, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_without_route_is_returned_if_mandatory, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_on_stale_node_catches_up_and_keeps_order, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publisher_that_stops_at_error_discards_later_messages, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_with_delay_is_delayed_unless_ordered, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_full_queue_rejects_the_excess, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_full_queue_dead_letters_the_excess, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_behind_waiting_dead_letters_names_the_limit, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_with_repeated_id_is_stored_once, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_that_repeats_a_rejected_id_is_not_confirmed, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_backlog_of_transient_queue_fills_the_disk_and_arrives, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_deleted_queue_succeeds, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_that_leader_keeps_rejecting_gets_the_reason, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_inbox_at_limit_on_definitions_is_retried_with_pauses, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_after_timeout_continues_without_duplicates, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_full_queue_does_not_hide_failure_of_another_queue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_batch_is_not_stored_again_after_its_producer_expired, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_after_lost_batch_starts_new_epoch, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publisher_of_stalled_queue_is_full_and_others_continue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_on_full_disk_waits_or_fails, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publisher_destroyed_still_stores_its_messages, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_reply_reaches_address_on_another_node_until_it_closes, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_reply_dropped_at_the_limit_is_counted, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_without_route_on_cut_off_node_is_not_confirmed, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_whose_copies_exceed_the_limit_is_rejected, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_dead_letter_without_route_is_dropped_after_catch_up, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_costly_routing_takes_turns_up_to_a_limit, set_up,
-                                        router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,11 +10,9 @@
 #include "node/transaction/runtime.h"
 #include "tests/unit/monitoring_of.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, PENDING = 1, MINUTE_MS = 60000 };
 
@@ -54,21 +52,21 @@ static void open_cluster(uint64_t seed)
     padding = 0;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     open_cluster(SEED);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     if (t != NULL)
         queue_transaction_destroy(t);
     router_fixture_close(&f);
     return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void send_with_id(const char *queue, unsigned number, const char *id)
 {
@@ -125,9 +123,8 @@ static uint64_t acknowledged(void)
     return visitor_describe(client, f.queue_id).acknowledged;
 }
 
-static void test_commit_takes_effect_in_all_queues_and_counts_no_marker(void **state)
+TEST(test_commit_takes_effect_in_all_queues_and_counts_no_marker)
 {
-    (void)state;
     uint64_t a = visitor_declare(client, "a", ""), b = visitor_declare(client, "b", "priorities=3");
     receive(3);
     for (unsigned i = 0; i < 3; i++) {
@@ -143,9 +140,8 @@ static void test_commit_takes_effect_in_all_queues_and_counts_no_marker(void **s
     test_receiver_expect_in_order(second, 3);
 }
 
-static void test_rollback_keeps_the_deliveries(void **state)
+TEST(test_rollback_keeps_the_deliveries)
 {
-    (void)state;
     receive(1);
     send("q", 1);
     acknowledge(0);
@@ -155,9 +151,8 @@ static void test_rollback_keeps_the_deliveries(void **state)
     assert_true(stats.in_flight == 1 && stats.ready == 0 && stats.acknowledged == 0);
 }
 
-static void test_single_write_needs_no_coordinator(void **state)
+TEST(test_single_write_needs_no_coordinator)
 {
-    (void)state;
     receive(2);
     acknowledge(0);
     acknowledge(1);
@@ -168,9 +163,8 @@ static void test_single_write_needs_no_coordinator(void **state)
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_commits_coordinated_total") == 0);
 }
 
-static void test_acknowledgement_with_a_transient_send_is_no_single_write(void **state)
+TEST(test_acknowledgement_with_a_transient_send_is_no_single_write)
 {
-    (void)state;
     uint64_t transient = visitor_declare_exclusive(client, "mine");
     receive(1);
     acknowledge(0);
@@ -179,9 +173,8 @@ static void test_acknowledgement_with_a_transient_send_is_no_single_write(void *
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_commits_coordinated_total") == 1);
 }
 
-static void test_full_queue_undoes_the_other_parts(void **state)
+TEST(test_full_queue_undoes_the_other_parts)
 {
-    (void)state;
     uint64_t a = visitor_declare(client, "a", "");
     uint64_t full = visitor_declare(client, "full", "max-length=4 overflow=reject-publish-dlx");
     receive(1);
@@ -204,17 +197,15 @@ static void test_full_queue_undoes_the_other_parts(void **state)
     test_receiver_expect_in_order(second, 1);
 }
 
-static void test_message_without_route_fails_before_any_write(void **state)
+TEST(test_message_without_route_fails_before_any_write)
 {
-    (void)state;
     send("q", 0);
     send("missing", 1);
     assert_true(commit() == ERR_NO_ROUTE && ready(f.queue_id) == 0);
 }
 
-static void test_lost_lease_fails_the_commit(void **state)
+TEST(test_lost_lease_fails_the_commit)
 {
-    (void)state;
     uint64_t a = visitor_declare(client, "a", "");
     receive(1);
     send("a", 0);
@@ -223,9 +214,8 @@ static void test_lost_lease_fails_the_commit(void **state)
     assert_true(commit() == ERR_LEASE_LOST && ready(a) == 0 && ready(f.queue_id) == 1);
 }
 
-static void test_rejected_acknowledgement_fails_the_commit(void **state)
+TEST(test_rejected_acknowledgement_fails_the_commit)
 {
-    (void)state;
     receive(1);
     send("q", 1);
     struct message_ref ref = r->messages[0].ref;
@@ -234,9 +224,8 @@ static void test_rejected_acknowledgement_fails_the_commit(void **state)
     assert_true(commit() == ERR_LEASE_LOST && ready(f.queue_id) == 0);
 }
 
-static void test_aborted_id_is_not_a_duplicate(void **state)
+TEST(test_aborted_id_is_not_a_duplicate)
 {
-    (void)state;
     uint64_t a = visitor_declare(client, "a", "dedup-window=1h");
     visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
     send_with_id("a", 9, "x");
@@ -253,9 +242,8 @@ static void test_aborted_id_is_not_a_duplicate(void **state)
     test_receiver_expect_in_order(second, 3);
 }
 
-static void test_transient_queue_follows_the_decision(void **state)
+TEST(test_transient_queue_follows_the_decision)
 {
-    (void)state;
     uint64_t transient = visitor_declare_exclusive(client, "mine");
     visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
     send("mine", 0);
@@ -291,9 +279,8 @@ static void declare_full_transient(const char *name, const char *overflow)
     assert_int_equal(result, 0);
 }
 
-static void test_single_write_that_becomes_a_dead_letter_is_no_rollback(void **state)
+TEST(test_single_write_that_becomes_a_dead_letter_is_no_rollback)
 {
-    (void)state;
     declare_full_transient("rejects", "reject-publish");
     declare_full_transient("forwards", "reject-publish-dlx");
     send("rejects", 0);
@@ -305,9 +292,8 @@ static void test_single_write_that_becomes_a_dead_letter_is_no_rollback(void **s
     assert_int_equal(result, ERR_OUTCOME_UNKNOWN);
 }
 
-static void test_attached_queue_takes_part_with_its_topic_and_its_inbox(void **state)
+TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox)
 {
-    (void)state;
     struct client admin;
     uint8_t topic_id[16];
     local_nodes_connect(cluster, 0, &admin);
@@ -340,9 +326,8 @@ static void lose_queue(const char *name)
     }
 }
 
-static void test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort(void **state)
+TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort)
 {
-    (void)state;
     uint64_t id = visitor_declare(client, "a", "lease=4s");
     send("q", 0);
     send("q", 1);
@@ -361,9 +346,8 @@ static void test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abor
     assert_true(commit() == 0 && visitor_describe(client, id).acknowledged == 1);
 }
 
-static void test_open_commit_holds_its_place_but_no_publisher(void **state)
+TEST(test_open_commit_holds_its_place_but_no_publisher)
 {
-    (void)state;
     uint64_t id = visitor_declare(client, "a", "max-length=1 overflow=reject-publish-dlx");
     send("a", 0);
     send("q", 0);
@@ -396,9 +380,8 @@ static int commit_two_messages(void)
     return commit();
 }
 
-static void test_commit_at_a_limit_of_the_coordinator_names_it(void **state)
+TEST(test_commit_at_a_limit_of_the_coordinator_names_it)
 {
-    (void)state;
     override_limit(LIMIT_TRANSACTION_TABLE_BYTES, 1);
     assert_int_equal(commit_two_messages(), ERR_LIMIT_REACHED);
     assert_non_null(strstr(error, "max-transactional-ids"));
@@ -423,9 +406,8 @@ static void on_initialized(struct transaction_req *req, int status)
     result = status;
 }
 
-static void test_client_cannot_fence_the_nodes_ids(void **state)
+TEST(test_client_cannot_fence_the_nodes_ids)
 {
-    (void)state;
     struct transaction_req req = {.transactional_id = "__queues-1-0", .producer_id = -1};
     result = PENDING;
     transaction_init(&client->session, &req, 1000, on_initialized);
@@ -508,9 +490,8 @@ static struct recovery_tables *late_recovery(void)
     return &((struct metadata *)(uintptr_t)cluster_metadata(service_at(late.leader)->cluster))->recovery;
 }
 
-static void test_restore_keeps_a_prepared_lease_until_its_marker(void **state)
+TEST(test_restore_keeps_a_prepared_lease_until_its_marker)
 {
-    (void)state;
     commit_without_marker();
     late_recovery()->restored_producer_id = producer_serial(late.producer_id) + 1;
     ready(late.queue_id);
@@ -519,9 +500,8 @@ static void test_restore_keeps_a_prepared_lease_until_its_marker(void **state)
 }
 
 /* The sends of such a transaction are aborted after transaction-max-timeout and a minute. */
-static void test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends(void **state)
+TEST(test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends)
 {
-    (void)state;
     commit_without_marker();
     late_recovery()->first_producer_id = producer_serial(late.producer_id) + 1;
     ready(late.queue_id);
@@ -558,25 +538,22 @@ static int raise_epoch(bool is_from_client)
     return result;
 }
 
-static void test_client_cannot_write_with_the_nodes_producer_id(void **state)
+TEST(test_client_cannot_write_with_the_nodes_producer_id)
 {
-    (void)state;
     commit_without_marker();
     assert_int_equal(raise_epoch(true), ERR_INVALID_ARGUMENT);
     expect_marker_to_settle();
 }
 
-static void test_obsolete_marker_settles(void **state)
+TEST(test_obsolete_marker_settles)
 {
-    (void)state;
     commit_without_marker();
     assert_int_equal(raise_epoch(false), 0);
     expect_marker_to_settle();
 }
 
-static void test_abort_that_follows_the_consumers_end_spares_the_last_attempt(void **state)
+TEST(test_abort_that_follows_the_consumers_end_spares_the_last_attempt)
 {
-    (void)state;
     uint64_t id = visitor_declare(client, "a", "max-attempts=1");
     send("q", 0);
     send("q", 1);
@@ -628,9 +605,8 @@ static bool has_alert(const char *code, const char *queue, enum queue_obstacle o
     return w.is_found;
 }
 
-static void test_transaction_at_a_limit_is_reported_until_its_commit(void **state)
+TEST(test_transaction_at_a_limit_is_reported_until_its_commit)
 {
-    (void)state;
     static const struct {
         const char *settings;
         unsigned prefetch, received;
@@ -661,9 +637,8 @@ static void test_transaction_at_a_limit_is_reported_until_its_commit(void **stat
     }
 }
 
-static void test_blocked_move_raises_an_alert_and_another_channel_does_not(void **state)
+TEST(test_blocked_move_raises_an_alert_and_another_channel_does_not)
 {
-    (void)state;
     visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
     uint64_t id = visitor_declare(client, "a", "lease=1h dead-letter-queue=full");
     test_publish(p, "a", 3);
@@ -683,9 +658,8 @@ static void count_commit(void *data, int status, const char *message)
     ++*(unsigned *)data;
 }
 
-static void test_small_commits_wait_for_the_nodes_memory(void **state)
+TEST(test_small_commits_wait_for_the_nodes_memory)
 {
-    (void)state;
     enum { COUNT = 20, FITTING = 3 };
     struct queue_transaction *all[COUNT], *own = t;
     unsigned done = 0;
@@ -713,9 +687,8 @@ static void test_small_commits_wait_for_the_nodes_memory(void **state)
 }
 
 /* Freezes the client's node at each step of a commit. */
-static void test_frozen_node_holds_up_its_queues_briefly(void **state)
+TEST_WITH(test_frozen_node_holds_up_its_queues_briefly, NULL, NULL)
 {
-    (void)state;
     unsigned aborted = 0;
     for (unsigned step = 0; step < 12; step++) {
         open_cluster(SEED + step);
@@ -745,9 +718,8 @@ static void test_frozen_node_holds_up_its_queues_briefly(void **state)
 }
 
 /* Kills a node at each step of a commit. Unless it is the client's, the commit must succeed. */
-static void test_killed_node_leaves_all_or_nothing(void **state)
+TEST_WITH(test_killed_node_leaves_all_or_nothing, NULL, NULL)
 {
-    (void)state;
     unsigned outcomes[2] = {0};
     for (unsigned run = 0; run < 36; run++) {
         open_cluster(SEED + run / 3);
@@ -781,39 +753,4 @@ static void test_killed_node_leaves_all_or_nothing(void **state)
         tear_down(NULL);
     }
     assert_true(outcomes[0] > 0 && outcomes[1] > 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_commit_takes_effect_in_all_queues_and_counts_no_marker),
-        TEST(test_rollback_keeps_the_deliveries),
-        TEST(test_single_write_needs_no_coordinator),
-        TEST(test_acknowledgement_with_a_transient_send_is_no_single_write),
-        TEST(test_full_queue_undoes_the_other_parts),
-        TEST(test_message_without_route_fails_before_any_write),
-        TEST(test_lost_lease_fails_the_commit),
-        TEST(test_rejected_acknowledgement_fails_the_commit),
-        TEST(test_aborted_id_is_not_a_duplicate),
-        TEST(test_transient_queue_follows_the_decision),
-        TEST(test_single_write_that_becomes_a_dead_letter_is_no_rollback),
-        TEST(test_attached_queue_takes_part_with_its_topic_and_its_inbox),
-        TEST(test_prepared_lease_outlasts_its_deadline_and_returns_after_the_abort),
-        TEST(test_open_commit_holds_its_place_but_no_publisher),
-        TEST(test_commit_at_a_limit_of_the_coordinator_names_it),
-        TEST(test_client_cannot_fence_the_nodes_ids),
-        TEST(test_restore_keeps_a_prepared_lease_until_its_marker),
-        TEST(test_lost_majority_releases_a_prepared_lease_no_earlier_than_the_sends),
-        TEST(test_client_cannot_write_with_the_nodes_producer_id),
-        TEST(test_obsolete_marker_settles),
-        cmocka_unit_test(test_killed_node_leaves_all_or_nothing),
-        TEST(test_abort_that_follows_the_consumers_end_spares_the_last_attempt),
-        TEST(test_transaction_at_a_limit_is_reported_until_its_commit),
-        TEST(test_blocked_move_raises_an_alert_and_another_channel_does_not),
-        TEST(test_small_commits_wait_for_the_nodes_memory),
-        cmocka_unit_test(test_frozen_node_holds_up_its_queues_briefly),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

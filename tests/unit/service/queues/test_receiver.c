@@ -5,10 +5,8 @@
 #include "node/service/assembly/queue_router.h"
 #include "node/session/pools.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11 };
 
@@ -23,6 +21,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static struct call_outcome outcome;
 
@@ -60,9 +60,8 @@ static void close_pool(struct prefetch_pool *pool)
     prefetch_pool_destroy(pool);
 }
 
-static void test_consumer_gets_no_more_than_its_prefetch(void **state)
+TEST(test_consumer_gets_no_more_than_its_prefetch)
 {
-    (void)state;
     fill_queue("", 10);
     test_consume(r, &f.at[f.follower], f.queue_id, 3);
     test_receiver_expect_in_order(r, 3);
@@ -73,9 +72,8 @@ static void test_consumer_gets_no_more_than_its_prefetch(void **state)
     assert_true(stats().acknowledged == 2 && stats().in_flight == 3 && stats().consumers == 1);
 }
 
-static void test_selector_applies_to_polls_and_leaves_the_rest(void **state)
+TEST(test_selector_applies_to_polls_and_leaves_the_rest)
 {
-    (void)state;
     fill_queue("", 5);
     open_receiver(r, (struct receiver_options){.selector = "offset >="});
     assert_int_equal(r->end_status, ERR_INVALID_SELECTOR);
@@ -94,9 +92,8 @@ static void on_active_changed(void *data, uint32_t partition, bool is_active)
     roles[data == second] = is_active ? 'A' : 's';
 }
 
-static void test_failover_consumers_learn_their_roles(void **state)
+TEST(test_failover_consumers_learn_their_roles)
 {
-    (void)state;
     fill_queue("", 2);
     const struct receiver_options options = {
         .is_consumer = true, .is_failover = true, .active_changed = on_active_changed};
@@ -109,9 +106,8 @@ static void test_failover_consumers_learn_their_roles(void **state)
     assert_int_equal(roles[1], 'A');
 }
 
-static void test_settle_of_unknown_delivery_is_rejected(void **state)
+TEST(test_settle_of_unknown_delivery_is_rejected)
 {
-    (void)state;
     fill_queue("", 1);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 1);
@@ -124,9 +120,8 @@ static void test_settle_of_unknown_delivery_is_rejected(void **state)
                      ERR_INVALID_ARGUMENT);
 }
 
-static void test_settle_with_mixed_outcomes_applies_each(void **state)
+TEST(test_settle_with_mixed_outcomes_applies_each)
 {
-    (void)state;
     fill_queue("dead-letter=drop", 120);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 120);
@@ -141,9 +136,8 @@ static void test_settle_with_mixed_outcomes_applies_each(void **state)
     assert_true(stats().acknowledged == 40 && stats().dropped == 40 && r->lost == 0);
 }
 
-static void test_consumer_that_settles_on_delivery_drains_the_queue(void **state)
+TEST(test_consumer_that_settles_on_delivery_drains_the_queue)
 {
-    (void)state;
     fill_queue("", 20);
     open_receiver(r,
                   (struct receiver_options){.is_consumer = true, .prefetch = 1, .settles_on_delivery = true});
@@ -151,9 +145,8 @@ static void test_consumer_that_settles_on_delivery_drains_the_queue(void **state
     assert_int_equal(stats().acknowledged, 20);
 }
 
-static void test_paused_consumer_buffers_a_limited_number_of_bytes(void **state)
+TEST(test_paused_consumer_buffers_a_limited_number_of_bytes)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     source_pause(receiver_source(r->receiver), true);
@@ -167,9 +160,8 @@ static void test_paused_consumer_buffers_a_limited_number_of_bytes(void **state)
     assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_buffered_bytes") == 0);
 }
 
-static void test_cancel_returns_buffered_messages_and_keeps_delivered_ones(void **state)
+TEST(test_cancel_returns_buffered_messages_and_keeps_delivered_ones)
 {
-    (void)state;
     fill_queue("", 2);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 2);
@@ -188,9 +180,8 @@ static void test_cancel_returns_buffered_messages_and_keeps_delivered_ones(void 
     assert_int_equal(stats().acknowledged, 2);
 }
 
-static void test_close_commits_settlements_and_fails_only_delivered_messages(void **state)
+TEST(test_close_commits_settlements_and_fails_only_delivered_messages)
 {
-    (void)state;
     fill_queue("", 4);
     test_consume(r, &f.at[f.follower], f.queue_id, 2);
     test_receiver_expect(r, 2);
@@ -204,9 +195,8 @@ static void test_close_commits_settlements_and_fails_only_delivered_messages(voi
         assert_true(second->messages[i].number == i + 1 && second->messages[i].failures == (i == 0));
 }
 
-static void test_lease_at_deadline_is_reported_unless_extended(void **state)
+TEST(test_lease_at_deadline_is_reported_unless_extended)
 {
-    (void)state;
     fill_queue("lease=2s", 2);
     open_receiver(r, (struct receiver_options){.is_consumer = true, .prefetch = 2});
     test_receiver_expect(r, 2);
@@ -218,9 +208,8 @@ static void test_lease_at_deadline_is_reported_unless_extended(void **state)
     assert_true(r->messages[2].number == 0 && r->messages[2].failures == 1);
 }
 
-static void test_buffered_message_with_lost_lease_is_not_delivered(void **state)
+TEST(test_buffered_message_with_lost_lease_is_not_delivered)
 {
-    (void)state;
     router_fixture_declare(&f, "lease=1s max-attempts=1 dead-letter=drop");
     open_receiver(r, (struct receiver_options){.is_consumer = true});
     source_pause(receiver_source(r->receiver), true);
@@ -231,9 +220,8 @@ static void test_buffered_message_with_lost_lease_is_not_delivered(void **state)
     assert_true(stats().dropped == 2 && r->lost == 0);
 }
 
-static void test_exclusive_consumer_excludes_others(void **state)
+TEST(test_exclusive_consumer_excludes_others)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     open_receiver(r, (struct receiver_options){.is_consumer = true, .is_exclusive = true});
     open_receiver(second, (struct receiver_options){.is_consumer = true});
@@ -241,17 +229,15 @@ static void test_exclusive_consumer_excludes_others(void **state)
     test_receiver_close(second);
 }
 
-static void test_exclusive_queue_is_locked_for_other_sessions(void **state)
+TEST(test_exclusive_queue_is_locked_for_other_sessions)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     open_receiver(r, (struct receiver_options){.queue_id = visitor_declare_exclusive(&f.at[f.leader], "x")});
     assert_int_equal(r->end_status, ERR_QUEUE_LOCKED);
 }
 
-static void test_consumer_of_several_partitions_strands_no_credit(void **state)
+TEST(test_consumer_of_several_partitions_strands_no_credit)
 {
-    (void)state;
     fill_queue("partitions=4", 40);
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
     for (unsigned i = 1; i <= 40; i++) {
@@ -269,9 +255,8 @@ static void on_altered(struct cluster_op *op)
     outcome = (struct call_outcome){true, op->status};
 }
 
-static void test_consumer_follows_new_partitions_of_its_topic(void **state)
+TEST(test_consumer_follows_new_partitions_of_its_topic)
 {
-    (void)state;
     struct cluster *controller = cluster->nodes[0]->cluster;
     struct cluster_op op = {0};
     cluster_create_topic(controller, &op, "t", 1, 3, NULL, 0, on_altered);
@@ -292,9 +277,8 @@ static void test_consumer_follows_new_partitions_of_its_topic(void **state)
     assert_int_equal(partitions, 7);
 }
 
-static void test_pool_limits_its_consumers_together(void **state)
+TEST(test_pool_limits_its_consumers_together)
 {
-    (void)state;
     fill_queue("", 10);
     struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
     prefetch_pool_set_limit(pool, 2);
@@ -313,9 +297,8 @@ static void test_pool_limits_its_consumers_together(void **state)
     close_pool(pool);
 }
 
-static void test_pool_limit_overrides_standing_credit(void **state)
+TEST(test_pool_limit_overrides_standing_credit)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
     open_in_pool(r, f.queue_id, pool);
@@ -331,9 +314,8 @@ static void test_pool_limit_overrides_standing_credit(void **state)
     close_pool(pool);
 }
 
-static void test_poll_finds_each_confirmed_message_and_leases_no_more(void **state)
+TEST(test_poll_finds_each_confirmed_message_and_leases_no_more)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     test_receiver_open(r, &f.at[f.other_follower], (struct receiver_options){.queue_id = f.queue_id});
     assert_int_equal(test_poll(r, 1).delivered, 0);
@@ -350,9 +332,8 @@ static void test_poll_finds_each_confirmed_message_and_leases_no_more(void **sta
     assert_int_equal(test_poll(r, 10).delivered, 3);
 }
 
-static void test_poll_pending_at_close_completes(void **state)
+TEST(test_poll_pending_at_close_completes)
 {
-    (void)state;
     fill_queue("", 1);
     open_receiver(r, (struct receiver_options){0});
     struct source_req req = {.data = &outcome};
@@ -375,9 +356,8 @@ static struct fair_hold exhaust(enum pool_kind kind, uint64_t amount)
     return hold;
 }
 
-static void test_large_messages_wait_in_their_queue_while_output_is_excessive(void **state)
+TEST(test_large_messages_wait_in_their_queue_while_output_is_excessive)
 {
-    (void)state;
     fill_queue("", 1);
     p->padding = 200 * 1024;
     limit_override(local_nodes_env(cluster, f.follower), LIMIT_DELIVERY_BYTES, p->padding / 2);
@@ -401,9 +381,8 @@ static void test_large_messages_wait_in_their_queue_while_output_is_excessive(vo
         assert_int_equal(test_poll(second, 1).delivered, 1);
 }
 
-static void test_consumer_is_rejected_without_memory_for_its_partitions(void **state)
+TEST(test_consumer_is_rejected_without_memory_for_its_partitions)
 {
-    (void)state;
     const struct fair_pool *pool = sessions_pool(f.at[f.follower].session.sessions, POOL_CLIENT_STATE_BYTES);
     router_fixture_declare(&f, "partitions=8");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
@@ -430,9 +409,8 @@ static int delete_if(bool if_unused, bool if_empty, uint64_t *count)
     return status;
 }
 
-static void test_delete_checks_conditions_and_ends_consumers(void **state)
+TEST(test_delete_checks_conditions_and_ends_consumers)
 {
-    (void)state;
     uint64_t count;
     fill_queue("partitions=2", 5);
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
@@ -448,9 +426,8 @@ static void test_delete_checks_conditions_and_ends_consumers(void **state)
     assert_int_equal(delete_if(false, false, &count), ERR_UNKNOWN_QUEUE);
 }
 
-static void test_purge_counts_all_partitions(void **state)
+TEST(test_purge_counts_all_partitions)
 {
-    (void)state;
     fill_queue("partitions=3", 12);
     struct inspect_req req = {.data = &outcome};
     queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
@@ -482,9 +459,8 @@ static uint64_t scan_all(struct scan scan)
     return count;
 }
 
-static void test_cut_off_leader_answers_no_scan(void **state)
+TEST(test_cut_off_leader_answers_no_scan)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     const struct scan scan = {.action = SCAN_COUNT};
     struct inspect_req req = {.data = &outcome};
@@ -498,9 +474,8 @@ static void test_cut_off_leader_answers_no_scan(void **state)
     assert_int_equal(req.count, 1);
 }
 
-static void test_scan_visits_all_partitions_and_redrives(void **state)
+TEST(test_scan_visits_all_partitions_and_redrives)
 {
-    (void)state;
     fill_queue("partitions=3", 12);
     assert_int_equal(scan_all((struct scan){.action = SCAN_LIST, .each = on_listed}), 12);
     assert_int_equal(listed, 0xfff);
@@ -527,9 +502,8 @@ static void cancel_active_consumer(const char *settings, bool hands_over)
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
-static void test_successor_starts_in_order_when_the_active_consumer_hands_over(void **state)
+TEST(test_successor_starts_in_order_when_the_active_consumer_hands_over)
 {
-    (void)state;
     cancel_active_consumer("lease=1h single-active-consumer=true", true);
     test_receiver_expect(second, 4);
     for (unsigned i = 0; i < 4; i++)
@@ -543,23 +517,20 @@ static void expect_successor_after_settlement(void)
     test_receiver_expect(second, 4);
 }
 
-static void test_successor_waits_without_a_handover(void **state)
+TEST(test_successor_waits_without_a_handover)
 {
-    (void)state;
     cancel_active_consumer("lease=1h single-active-consumer=true", false);
     expect_successor_after_settlement();
 }
 
-static void test_successor_waits_in_an_ordered_queue(void **state)
+TEST(test_successor_waits_in_an_ordered_queue)
 {
-    (void)state;
     cancel_active_consumer("lease=1h single-active-consumer=true order=key", true);
     expect_successor_after_settlement();
 }
 
-static void test_describe_without_leader_times_out_or_is_canceled(void **state)
+TEST(test_describe_without_leader_times_out_or_is_canceled)
 {
-    (void)state;
     router_fixture_declare(&f, "replicas=1");
     local_nodes_stop_node(cluster, f.leader, false);
     struct inspect_req req = {.data = &outcome, .timeout_ms = 1000};
@@ -570,9 +541,8 @@ static void test_describe_without_leader_times_out_or_is_canceled(void **state)
     assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
 }
 
-static void test_router_stop_completes_all_pending_work(void **state)
+TEST(test_router_stop_completes_all_pending_work)
 {
-    (void)state;
     fill_queue("replicas=1", 1);
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
     test_receiver_expect(r, 1);
@@ -593,9 +563,8 @@ static void test_router_stop_completes_all_pending_work(void **state)
 }
 
 /* A close that times out ends its holders in the same way. */
-static void test_receiver_that_ends_without_leaving_returns_its_messages(void **state)
+TEST(test_receiver_that_ends_without_leaving_returns_its_messages)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_receiver_open(
         r, &f.at[f.follower],
@@ -635,9 +604,8 @@ static unsigned browse(void)
     return browsed_offsets;
 }
 
-static void test_browser_omits_an_expired_message_behind_a_live_one(void **state)
+TEST(test_browser_omits_an_expired_message_behind_a_live_one)
 {
-    (void)state;
     struct record_header ttl = {HEADER_TTL, strlen(HEADER_TTL), (const unsigned char *)"5000", 4};
     router_fixture_declare(&f, "");
     test_publish(p, "q", 1);
@@ -657,9 +625,8 @@ static void store_browser_status(void *data, int status, const char *message)
     *(int *)data = status;
 }
 
-static void test_idle_browser_learns_of_the_deletion(void **state)
+TEST(test_idle_browser_learns_of_the_deletion)
 {
-    (void)state;
     int statuses[2] = {1, 1};
     struct message_source *browsers[2];
     uint64_t count;
@@ -694,9 +661,9 @@ static void store_browser_error(void *data, int status, const char *message)
 }
 
 /* The page waits for credit, so no further scan detects the loss. */
-static void test_browser_with_a_waiting_page_reports_the_loss_of_its_right(void **state)
+TEST_WITH(test_browser_with_a_waiting_page_reports_the_loss_of_its_right, set_up_with_access_control,
+          router_fixture_tear_down)
 {
-    (void)state;
     struct visitor alice;
     struct error error = {0};
     fill_queue("", 2);
@@ -735,9 +702,8 @@ static void lower_limit(enum limit_id id, uint64_t value)
         limit_override(local_nodes_env(cluster, i), id, value);
 }
 
-static void test_paused_consumer_above_its_share_returns_messages_in_order(void **state)
+TEST(test_paused_consumer_above_its_share_returns_messages_in_order)
 {
-    (void)state;
     lower_limit(LIMIT_DELIVERY_BYTES, 4096);
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 0);
@@ -764,9 +730,8 @@ static void on_browsed_slowly(void *data, const struct delivery *delivery)
     source_pause(slow_browser, true);
 }
 
-static void test_browser_above_its_share_keeps_nothing_and_skips_nothing(void **state)
+TEST(test_browser_above_its_share_keeps_nothing_and_skips_nothing)
 {
-    (void)state;
     bool has_ended = false;
     fill_with_padding(12, 5000);
     browsed_offsets = 0;
@@ -784,9 +749,8 @@ static void test_browser_above_its_share_keeps_nothing_and_skips_nothing(void **
     assert_int_equal(browsed_offsets, 0xfff);
 }
 
-static void test_consumer_waits_for_the_memory_of_unsettled_deliveries(void **state)
+TEST(test_consumer_waits_for_the_memory_of_unsettled_deliveries)
 {
-    (void)state;
     lower_limit(LIMIT_UNSETTLED_BYTES, 1700);
     fill_queue("", 20);
     test_consume(r, &f.at[f.follower], f.queue_id, 10);
@@ -798,9 +762,8 @@ static void test_consumer_waits_for_the_memory_of_unsettled_deliveries(void **st
     test_receiver_expect(second, 3);
 }
 
-static void test_queues_take_turns_at_the_limit_on_transit(void **state)
+TEST(test_queues_take_turns_at_the_limit_on_transit)
 {
-    (void)state;
     lower_limit(LIMIT_TRANSIT_BYTES, 4096);
     fill_with_padding(200, 50000);
     char name[] = "a";
@@ -821,86 +784,4 @@ static void test_queues_take_turns_at_the_limit_on_transit(void **state)
     assert_in_range(r->count, 4, 60);
     assert_true(*limit_hits(local_nodes_env(cluster, f.leader), LIMIT_TRANSIT_BYTES) > 0);
     test_receiver_expect_in_order(r, 200);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_paused_consumer_above_its_share_returns_messages_in_order,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_browser_above_its_share_keeps_nothing_and_skips_nothing, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_waits_for_the_memory_of_unsettled_deliveries, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_queues_take_turns_at_the_limit_on_transit, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_selector_applies_to_polls_and_leaves_the_rest, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_failover_consumers_learn_their_roles, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_gets_no_more_than_its_prefetch, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_settle_of_unknown_delivery_is_rejected, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_settle_with_mixed_outcomes_applies_each, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_that_settles_on_delivery_drains_the_queue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_paused_consumer_buffers_a_limited_number_of_bytes, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_cancel_returns_buffered_messages_and_keeps_delivered_ones,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_close_commits_settlements_and_fails_only_delivered_messages,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_lease_at_deadline_is_reported_unless_extended, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_buffered_message_with_lost_lease_is_not_delivered, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_exclusive_consumer_excludes_others, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_exclusive_queue_is_locked_for_other_sessions, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_of_several_partitions_strands_no_credit, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_follows_new_partitions_of_its_topic, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_pool_limits_its_consumers_together, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_pool_limit_overrides_standing_credit, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_poll_finds_each_confirmed_message_and_leases_no_more, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_poll_pending_at_close_completes, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_large_messages_wait_in_their_queue_while_output_is_excessive,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_is_rejected_without_memory_for_its_partitions, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_delete_checks_conditions_and_ends_consumers, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_purge_counts_all_partitions, set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_cut_off_leader_answers_no_scan, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_scan_visits_all_partitions_and_redrives, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_successor_starts_in_order_when_the_active_consumer_hands_over,
-                                        set_up, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_successor_waits_without_a_handover, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_successor_waits_in_an_ordered_queue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_describe_without_leader_times_out_or_is_canceled, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_router_stop_completes_all_pending_work, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_receiver_that_ends_without_leaving_returns_its_messages, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_browser_omits_an_expired_message_behind_a_live_one, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_browser_with_a_waiting_page_reports_the_loss_of_its_right,
-                                        set_up_with_access_control, router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_idle_browser_learns_of_the_deletion, set_up,
-                                        router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

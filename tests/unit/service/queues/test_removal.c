@@ -14,10 +14,8 @@
 #include "node/service/queues/definitions/policies.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/util/units.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 31 };
 
@@ -40,6 +38,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static const struct metadata *metadata(void)
 {
@@ -134,9 +134,8 @@ static void take_one(void)
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
-static void test_leased_message_is_content_and_use(void **state)
+TEST(test_leased_message_is_content_and_use)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3");
     fill(1);
     take_one();
@@ -144,18 +143,16 @@ static void test_leased_message_is_content_and_use(void **state)
     assert_int_equal(delete_queue(IF_UNUSED), ERR_IN_USE);
 }
 
-static void test_delayed_message_in_the_inbox_is_content(void **state)
+TEST(test_delayed_message_in_the_inbox_is_content)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     test_publish_one(p, (struct publication){"", "q", .delay_ms = 60000});
     test_publisher_confirm(p);
     assert_int_equal(delete_queue(IF_EMPTY), ERR_QUEUE_NOT_EMPTY);
 }
 
-static void test_open_transaction_is_content_until_it_aborts(void **state)
+TEST(test_open_transaction_is_content_until_it_aborts)
 {
-    (void)state;
     struct test_producer producer;
     router_fixture_declare(&f, "topic=t");
     test_producer_open(&producer, cluster, "shop", TRANSACTION_V2);
@@ -183,9 +180,8 @@ static struct queue_transaction *send_in_transaction(struct call_outcome *outcom
     return t;
 }
 
-static void test_messages_behind_a_commit_are_counted(void **state)
+TEST(test_messages_behind_a_commit_are_counted)
 {
-    (void)state;
     struct call_outcome commit = {0};
     unsigned down = visitor_find_leader(&f.at[0], visitor_declare(&f.at[0], "single", "replicas=1"));
     f.queue_id = visitor_declare(&f.at[0], "q", "");
@@ -203,18 +199,16 @@ static void test_messages_behind_a_commit_are_counted(void **state)
     queue_transaction_destroy(t);
 }
 
-static void test_consumer_counts_before_it_returns_to_a_new_leader(void **state)
+TEST(test_consumer_counts_before_it_returns_to_a_new_leader)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
     local_nodes_stop_node(cluster, f.leader, false);
     assert_int_equal(delete_queue(IF_UNUSED), ERR_IN_USE);
 }
 
-static void test_queue_expires_only_when_no_partition_is_used(void **state)
+TEST(test_queue_expires_only_when_no_partition_is_used)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=8 expires=3s");
     for (unsigned char key = 0; key < 80; key++)
         test_publish_one(p, (struct publication){"", "q", .record = {.key = &key, .key_size = 1}});
@@ -227,9 +221,8 @@ static void test_queue_expires_only_when_no_partition_is_used(void **state)
     assert_logged("queue=\"q\" messages=80 cause=expires");
 }
 
-static void test_auto_delete_waits_for_the_consumer_of_any_partition(void **state)
+TEST(test_auto_delete_waits_for_the_consumer_of_any_partition)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3 auto-delete=true");
     for (uint32_t i = 0; i < 2; i++)
         test_receiver_open(
@@ -269,21 +262,18 @@ static void assert_deleted_after_moves(const char *settings)
     assert_int_equal(visitor_describe(&f.at[0], target).in_flight, count);
 }
 
-static void test_expiry_waits_for_moves(void **state)
+TEST(test_expiry_waits_for_moves)
 {
-    (void)state;
     assert_deleted_after_moves("ttl=100ms dead-letter-queue=full expires=3s");
 }
 
-static void test_auto_delete_waits_for_moves(void **state)
+TEST(test_auto_delete_waits_for_moves)
 {
-    (void)state;
     assert_deleted_after_moves("ttl=100ms dead-letter-queue=full auto-delete=true");
 }
 
-static void test_auto_delete_waits_for_the_moves_of_any_partition(void **state)
+TEST(test_auto_delete_waits_for_the_moves_of_any_partition)
 {
-    (void)state;
     assert_deleted_after_moves("ttl=100ms dead-letter-queue=full auto-delete=true partitions=3");
 }
 
@@ -323,15 +313,13 @@ static void assert_no_revival_during_moves(const char *settings)
     await_call(cluster, &consumed);
 }
 
-static void test_auto_delete_queue_does_not_revive_during_moves(void **state)
+TEST(test_auto_delete_queue_does_not_revive_during_moves)
 {
-    (void)state;
     assert_no_revival_during_moves("ttl=100ms dead-letter-queue=full auto-delete=true");
 }
 
-static void test_partitioned_queue_does_not_revive_during_moves(void **state)
+TEST(test_partitioned_queue_does_not_revive_during_moves)
 {
-    (void)state;
     assert_no_revival_during_moves("ttl=100ms dead-letter-queue=full auto-delete=true partitions=3");
 }
 
@@ -340,9 +328,8 @@ static bool is_done(void *outcome)
     return ((struct call_outcome *)outcome)->is_done;
 }
 
-static void test_auto_delete_queue_does_not_revive_in_an_unused_partition(void **state)
+TEST(test_auto_delete_queue_does_not_revive_in_an_unused_partition)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=2 auto-delete=true");
     struct receiver_options options = {f.queue_id, .is_consumer = true, .has_partition = true};
     test_receiver_open(r, &f.at[f.leader], options);
@@ -364,9 +351,8 @@ static void on_destination(struct destination_req *call, int status)
     on_done(call->data, status);
 }
 
-static void test_consumer_of_a_frozen_node_yields_only_to_its_own_client(void **state)
+TEST(test_consumer_of_a_frozen_node_yields_only_to_its_own_client)
 {
-    (void)state;
     struct destination_req call = {.data = &deletion};
     struct destinations *all = destinations_open(&f.at[0].session, "/");
     const struct destination topic = {DESTINATION_TOPIC, .name = "news"};
@@ -398,9 +384,8 @@ static void test_consumer_of_a_frozen_node_yields_only_to_its_own_client(void **
 /* ---- fences ---- */
 
 /* The message starts later in each round, until it finds no queue. */
-static void test_either_the_message_or_the_deletion_succeeds(void **state)
+TEST(test_either_the_message_or_the_deletion_succeeds)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=2");
     unsigned kept = 0;
     for (int round = 0, status = 0; status != ERR_NO_ROUTE; round++) {
@@ -415,9 +400,8 @@ static void test_either_the_message_or_the_deletion_succeeds(void **state)
     assert_true(kept > 0);
 }
 
-static void test_message_that_waits_at_the_fence_is_returned(void **state)
+TEST(test_message_that_waits_at_the_fence_is_returned)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     start_deletion(IF_EMPTY);
     freeze_at_fence();
@@ -427,9 +411,8 @@ static void test_message_that_waits_at_the_fence_is_returned(void **state)
     assert_int_equal(test_publisher_await(p), ERR_NO_ROUTE);
 }
 
-static void test_message_that_a_deleted_queue_may_have_stored_is_not_returned(void **state)
+TEST(test_message_that_a_deleted_queue_may_have_stored_is_not_returned)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     fill(1);
     struct queue_router *router = f.at[f.follower].session.service->queue_router;
@@ -441,9 +424,8 @@ static void test_message_that_a_deleted_queue_may_have_stored_is_not_returned(vo
     assert_int_equal(test_publisher_await(p), ERR_UNKNOWN_QUEUE);
 }
 
-static void test_commit_that_waits_at_the_fence_fails(void **state)
+TEST(test_commit_that_waits_at_the_fence_fails)
 {
-    (void)state;
     struct call_outcome commit = {0};
     router_fixture_declare(&f, "");
     start_deletion(IF_EMPTY);
@@ -456,9 +438,8 @@ static void test_commit_that_waits_at_the_fence_fails(void **state)
     queue_transaction_destroy(t);
 }
 
-static void test_frozen_node_neither_keeps_its_fence_nor_deletes_later(void **state)
+TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     start_deletion(IF_EMPTY);
     freeze_at_fence();
@@ -468,9 +449,8 @@ static void test_frozen_node_neither_keeps_its_fence_nor_deletes_later(void **st
     assert_int_equal(thaw(), ERR_QUEUE_NOT_EMPTY);
 }
 
-static void test_topic_fence_outlasts_its_leader_and_is_lifted(void **state)
+TEST(test_topic_fence_outlasts_its_leader_and_is_lifted)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     assert_int_equal(delete_queue(0), 0);
     start_topic_deletion(IF_EMPTY);
@@ -505,9 +485,8 @@ static int submit_late(uint64_t fence, uint32_t logs)
     return await_call(cluster, &deletion);
 }
 
-static void test_metadata_rejects_a_lifted_fence_and_a_missed_log(void **state)
+TEST(test_metadata_rejects_a_lifted_fence_and_a_missed_log)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     start_deletion(IF_EMPTY);
     freeze_at_fence();
@@ -535,9 +514,8 @@ static void put_expiry_policy(const char *expires)
 }
 
 /* The test submits the deletion for the frozen leader, before any fence is overdue. */
-static void test_policy_change_after_the_fence_saves_an_expiring_queue(void **state)
+TEST(test_policy_change_after_the_fence_saves_an_expiring_queue)
 {
-    (void)state;
     router_fixture_declare(&f, "topic=t");
     put_expiry_policy("3s");
     f.other_follower = f.leader;
@@ -552,9 +530,8 @@ static void test_policy_change_after_the_fence_saves_an_expiring_queue(void **st
 
 /* ---- traces ---- */
 
-static void test_partition_that_is_down_permits_only_an_unconditional_deletion(void **state)
+TEST(test_partition_that_is_down_permits_only_an_unconditional_deletion)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=3 replicas=1");
     local_nodes_stop_node(cluster, f.leader, false);
     req.timeout_ms = 3000;
@@ -564,9 +541,8 @@ static void test_partition_that_is_down_permits_only_an_unconditional_deletion(v
     assert_logged("queue=\"q\" messages=unknown cause=request");
 }
 
-static void test_topic_with_queued_messages_needs_its_own_option(void **state)
+TEST(test_topic_with_queued_messages_needs_its_own_option)
 {
-    (void)state;
     struct client c;
     router_fixture_declare(&f, "topic=t");
     test_publish_to_topic(p, "t", 50);
@@ -579,9 +555,8 @@ static void test_topic_with_queued_messages_needs_its_own_option(void **state)
     assert_logged("queue=\"q\" messages=51 cause=request user=");
 }
 
-static void test_work_queue_topic_with_jobs_needs_that_option_too(void **state)
+TEST(test_work_queue_topic_with_jobs_needs_that_option_too)
 {
-    (void)state;
     struct client c;
     uint8_t id[16];
     local_nodes_connect(cluster, 0, &c);
@@ -604,9 +579,8 @@ static void test_work_queue_topic_with_jobs_needs_that_option_too(void **state)
     client_close(&c);
 }
 
-static void test_purge_and_end_of_connection_are_logged(void **state)
+TEST(test_purge_and_end_of_connection_are_logged)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=2");
     visitor_declare_exclusive(&f.at[f.leader], "own");
     test_publish(p, "own", 2);
@@ -618,9 +592,8 @@ static void test_purge_and_end_of_connection_are_logged(void **state)
     assert_logged("queue=\"own\" messages=2 cause=connection-ended");
 }
 
-static void test_discard_seek_and_trim_are_logged(void **state)
+TEST(test_discard_seek_and_trim_are_logged)
 {
-    (void)state;
     struct client c;
     router_fixture_declare(&f, "topic=t");
     const struct session *session = &f.at[f.follower].session;
@@ -650,9 +623,8 @@ static void on_queried(struct partition_query *query, int status)
     assert_int_equal(status, query->async.is_canceled ? ERR_CANCELED : 0);
 }
 
-static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
+TEST(test_stream_purge_and_abandoned_requests_are_logged)
 {
-    (void)state;
     struct client c;
     uint8_t id[16];
     local_nodes_connect(cluster, 0, &c);
@@ -693,9 +665,8 @@ static void test_stream_purge_and_abandoned_requests_are_logged(void **state)
     assert_logged("action=discard messages=unknown");
 }
 
-static void test_purge_keeps_the_messages_in_flight(void **state)
+TEST(test_purge_keeps_the_messages_in_flight)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     fill(5);
     test_consume(r, &f.at[f.follower], f.queue_id, 1);
@@ -706,9 +677,8 @@ static void test_purge_keeps_the_messages_in_flight(void **state)
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).in_flight, 2);
 }
 
-static void test_deletion_ends_a_waiting_receive_of_the_api(void **state)
+TEST(test_deletion_ends_a_waiting_receive_of_the_api)
 {
-    (void)state;
     struct client c;
     router_fixture_declare(&f, "partitions=2");
     local_nodes_connect(cluster, f.follower, &c);
@@ -719,42 +689,4 @@ static void test_deletion_ends_a_waiting_receive_of_the_api(void **state)
     assert_int_equal(client_wait_operation(&c, call, NULL), ERR_UNKNOWN_QUEUE);
     assert_true(sim_now_ns(cluster->sim) - start_ns < NS_PER_S);
     client_close(&c);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_leased_message_is_content_and_use),
-        TEST(test_delayed_message_in_the_inbox_is_content),
-        TEST(test_open_transaction_is_content_until_it_aborts),
-        TEST(test_messages_behind_a_commit_are_counted),
-        TEST(test_consumer_counts_before_it_returns_to_a_new_leader),
-        TEST(test_queue_expires_only_when_no_partition_is_used),
-        TEST(test_auto_delete_waits_for_the_consumer_of_any_partition),
-        TEST(test_expiry_waits_for_moves),
-        TEST(test_auto_delete_waits_for_moves),
-        TEST(test_auto_delete_waits_for_the_moves_of_any_partition),
-        TEST(test_auto_delete_queue_does_not_revive_during_moves),
-        TEST(test_partitioned_queue_does_not_revive_during_moves),
-        TEST(test_either_the_message_or_the_deletion_succeeds),
-        TEST(test_message_that_waits_at_the_fence_is_returned),
-        TEST(test_message_that_a_deleted_queue_may_have_stored_is_not_returned),
-        TEST(test_commit_that_waits_at_the_fence_fails),
-        TEST(test_frozen_node_neither_keeps_its_fence_nor_deletes_later),
-        TEST(test_topic_fence_outlasts_its_leader_and_is_lifted),
-        TEST(test_metadata_rejects_a_lifted_fence_and_a_missed_log),
-        TEST(test_partition_that_is_down_permits_only_an_unconditional_deletion),
-        TEST(test_topic_with_queued_messages_needs_its_own_option),
-        TEST(test_work_queue_topic_with_jobs_needs_that_option_too),
-        TEST(test_purge_and_end_of_connection_are_logged),
-        TEST(test_auto_delete_queue_does_not_revive_in_an_unused_partition),
-        TEST(test_consumer_of_a_frozen_node_yields_only_to_its_own_client),
-        TEST(test_policy_change_after_the_fence_saves_an_expiring_queue),
-        TEST(test_discard_seek_and_trim_are_logged),
-        TEST(test_stream_purge_and_abandoned_requests_are_logged),
-        TEST(test_purge_keeps_the_messages_in_flight),
-        TEST(test_deletion_ends_a_waiting_receive_of_the_api),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,8 @@
 #include "proto/queue/import.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 11 };
 
@@ -23,6 +21,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static struct visitor alice;
 static struct call_outcome outcome;
@@ -66,9 +66,8 @@ static int publish(const char *exchange, const char *routing_key)
     return test_publisher_await(p);
 }
 
-static void test_publish_needs_write_on_exchange_or_queue(void **state)
+TEST(test_publish_needs_write_on_exchange_or_queue)
 {
-    (void)state;
     declare_for_alice("");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
     assert_int_equal(publish("", "q"), ERR_QUEUE_DENIED);
@@ -103,9 +102,8 @@ static int import(const char *exchange, const char *routing_key)
     return test_publisher_await(p);
 }
 
-static void test_import_needs_alter_on_cluster_and_reaches_one_queue_with_its_origin(void **state)
+TEST(test_import_needs_alter_on_cluster_and_reaches_one_queue_with_its_origin)
 {
-    (void)state;
     declare_for_alice("");
     uint64_t other = visitor_declare(&f.at[0], "other", "");
     visitor_bind(&f.at[0], "amq.direct", "other", "rk");
@@ -125,9 +123,8 @@ static void test_import_needs_alter_on_cluster_and_reaches_one_queue_with_its_or
     assert_int_equal(visitor_describe(&f.at[0], other).ready, 0);
 }
 
-static void test_publish_to_attached_queue_needs_no_right_on_topic(void **state)
+TEST(test_publish_to_attached_queue_needs_no_right_on_topic)
 {
-    (void)state;
     struct client c;
     uint8_t id[TOPIC_ID_SIZE];
     local_nodes_connect(cluster, 0, &c);
@@ -144,9 +141,8 @@ static void on_queried(struct partition_query *query, int status)
     outcome = (struct call_outcome){true, status};
 }
 
-static void test_topic_publish_and_queries_need_their_rights(void **state)
+TEST(test_topic_publish_and_queries_need_their_rights)
 {
-    (void)state;
     static const enum acl_operation operations[] = {ACL_DESCRIBE, ACL_WRITE, ACL_READ, ACL_DELETE};
     struct partition_query query = {.topic = "t"};
     struct admin_req req = {0};
@@ -177,9 +173,8 @@ static void test_topic_publish_and_queries_need_their_rights(void **state)
     }
 }
 
-static void test_receiver_ends_when_read_is_revoked(void **state)
+TEST(test_receiver_ends_when_read_is_revoked)
 {
-    (void)state;
     declare_for_alice("");
     test_receiver_open(r, &alice, (struct receiver_options){.queue_id = f.queue_id});
     assert_int_equal(r->end_status, ERR_QUEUE_DENIED);
@@ -219,9 +214,8 @@ static int seek(void)
     return await_call(cluster, &outcome);
 }
 
-static void test_seek_needs_read_on_queue_and_topic(void **state)
+TEST(test_seek_needs_read_on_queue_and_topic)
 {
-    (void)state;
     struct client c;
     uint8_t id[TOPIC_ID_SIZE];
     local_nodes_connect(cluster, 0, &c);
@@ -235,9 +229,8 @@ static void test_seek_needs_read_on_queue_and_topic(void **state)
     assert_int_equal(seek(), 0);
 }
 
-static void test_inspection_needs_the_right_of_its_action(void **state)
+TEST(test_inspection_needs_the_right_of_its_action)
 {
-    (void)state;
     declare_for_alice("");
     uint64_t target = visitor_declare(&f.at[0], "target", "");
     assert_int_equal(scan(SCAN_COUNT, 0), ERR_QUEUE_DENIED);
@@ -255,9 +248,8 @@ static void test_inspection_needs_the_right_of_its_action(void **state)
 
 enum { QUOTA_BYTES_PER_S = 100000 };
 
-static void test_publisher_over_quota_is_full_for_a_while(void **state)
+TEST(test_publisher_over_quota_is_full_for_a_while)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     f.at[f.follower].session.service->sessions.quotas[QUOTA_PRODUCE].default_bytes_per_s = QUOTA_BYTES_PER_S;
     p->padding = 4 * QUOTA_BYTES_PER_S;
@@ -267,9 +259,8 @@ static void test_publisher_over_quota_is_full_for_a_while(void **state)
     AWAIT(p->writable_calls == 1);
 }
 
-static void test_consumer_over_quota_is_slowed(void **state)
+TEST(test_consumer_over_quota_is_slowed)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     f.at[f.follower].session.service->sessions.quotas[QUOTA_FETCH].default_bytes_per_s = QUOTA_BYTES_PER_S;
     p->padding = QUOTA_BYTES_PER_S / 10;
@@ -278,29 +269,4 @@ static void test_consumer_over_quota_is_slowed(void **state)
     router_fixture_run(&f, 4000);
     assert_in_range(r->count, 30, 70);
     test_receiver_expect_in_order(r, 100);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_publish_needs_write_on_exchange_or_queue, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_import_needs_alter_on_cluster_and_reaches_one_queue_with_its_origin, set_up,
-            router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publish_to_attached_queue_needs_no_right_on_topic, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_topic_publish_and_queries_need_their_rights, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_receiver_ends_when_read_is_revoked, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_seek_needs_read_on_queue_and_topic, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_inspection_needs_the_right_of_its_action, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_publisher_over_quota_is_full_for_a_while, set_up,
-                                        router_fixture_tear_down),
-        cmocka_unit_test_setup_teardown(test_consumer_over_quota_is_slowed, set_up, router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

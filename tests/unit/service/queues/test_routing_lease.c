@@ -5,10 +5,8 @@
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 12, LEASE_MS = 1500 };
 
@@ -40,6 +38,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, router_fixture_tear_down);
+
 static uint64_t now_ms(void)
 {
     return env_now_ms(local_nodes_env(cluster, other));
@@ -68,22 +68,19 @@ static uint64_t publish_after_freeze(void)
     return late_messages();
 }
 
-static void test_node_that_was_frozen_routes_by_the_new_binding(void **state)
+TEST(test_node_that_was_frozen_routes_by_the_new_binding)
 {
-    (void)state;
     assert_int_equal(publish_after_freeze(), 1);
 }
 
-static void test_node_without_the_check_misses_the_new_binding(void **state)
+TEST(test_node_without_the_check_misses_the_new_binding)
 {
-    (void)state;
     local_nodes_env(cluster, sender)->sabotage = SABOTAGE_ROUTING_UNLEASED;
     assert_int_equal(publish_after_freeze(), 0);
 }
 
-static void test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change(void **state)
+TEST(test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change)
 {
-    (void)state;
     sim_disk_latency(cluster->hosts[sender], 3 * NS_PER_S, 3 * NS_PER_S);
     assert_true(bind_late("a") < 1000);
     assert_true(bind_late("b") < 200);
@@ -92,9 +89,8 @@ static void test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change(
     assert_int_equal(late_messages(), 1);
 }
 
-static void test_node_without_a_link_to_the_controller_routes_until_a_change(void **state)
+TEST(test_node_without_a_link_to_the_controller_routes_until_a_change)
 {
-    (void)state;
     local_nodes_disable_relays(cluster);
     sim_link_cut(cluster->hosts[controller], cluster->hosts[sender]);
     sim_link_cut(cluster->hosts[sender], cluster->hosts[controller]);
@@ -107,9 +103,8 @@ static void test_node_without_a_link_to_the_controller_routes_until_a_change(voi
     assert_int_equal(late_messages(), 1);
 }
 
-static void test_lease_outlasts_the_loss_of_the_controller(void **state)
+TEST(test_lease_outlasts_the_loss_of_the_controller)
 {
-    (void)state;
     sim_host_freeze(cluster->hosts[controller]);
     for (unsigned ms = 0; ms < 4 * LEASE_MS; ms++) {
         assert_true(cluster_may_route(f.at[sender].session.service->cluster));
@@ -118,9 +113,8 @@ static void test_lease_outlasts_the_loss_of_the_controller(void **state)
     sim_host_thaw(cluster->hosts[controller]);
 }
 
-static void test_lease_ends_in_time_on_a_slow_clock(void **state)
+TEST(test_lease_ends_in_time_on_a_slow_clock)
 {
-    (void)state;
     for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
         sim_host_drift(cluster->hosts[i], i == sender ? -100000 : 100000);
     for (unsigned round = 0; round < 10; round++) { /* Each begins at another time after a renewal. */
@@ -134,9 +128,8 @@ static void test_lease_ends_in_time_on_a_slow_clock(void **state)
     }
 }
 
-static void test_isolated_node_delays_changes_only_until_its_lease_ends(void **state)
+TEST(test_isolated_node_delays_changes_only_until_its_lease_ends)
 {
-    (void)state;
     assert_true(bind_late("a") < 200);
     sim_host_isolate(cluster->hosts[sender]);
     assert_in_range(bind_late("b"), LEASE_MS, 2 * LEASE_MS);
@@ -152,9 +145,8 @@ static void on_bound(struct definition_req *req, int status)
 }
 
 /* The second client finds the binding in its node's metadata while the first still waits. */
-static void test_repeated_binding_waits_like_the_first(void **state)
+TEST(test_repeated_binding_waits_like_the_first)
 {
-    (void)state;
     struct call_outcome outcome = {0};
     struct definition_req req = {.data = &outcome};
     const struct binding_meta binding = {.source = "amq.fanout", .destination = "late", .routing_key = ""};
@@ -169,9 +161,8 @@ static void test_repeated_binding_waits_like_the_first(void **state)
 }
 
 /* The only voter that was told of the binding and that the sender can reach has forgotten it. */
-static void test_restarted_voter_grants_no_lease_on_old_definitions(void **state)
+TEST(test_restarted_voter_grants_no_lease_on_old_definitions)
 {
-    (void)state;
     sim_host_isolate(cluster->hosts[sender]);
     bind_late("");
     local_nodes_stop_node(cluster, other, false);
@@ -184,22 +175,4 @@ static void test_restarted_voter_grants_no_lease_on_old_definitions(void **state
     sim_heal_all(cluster->sim);
     visitor_init(&f.at[other], cluster, other, NULL);
     assert_int_equal(late_messages(), 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_node_that_was_frozen_routes_by_the_new_binding),
-        TEST(test_node_without_the_check_misses_the_new_binding),
-        TEST(test_node_with_a_slow_disk_holds_its_messages_and_delays_one_change),
-        TEST(test_node_without_a_link_to_the_controller_routes_until_a_change),
-        TEST(test_lease_outlasts_the_loss_of_the_controller),
-        TEST(test_lease_ends_in_time_on_a_slow_clock),
-        TEST(test_isolated_node_delays_changes_only_until_its_lease_ends),
-        TEST(test_repeated_binding_waits_like_the_first),
-        TEST(test_restarted_voter_grants_no_lease_on_old_definitions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

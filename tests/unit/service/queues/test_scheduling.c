@@ -2,16 +2,14 @@
  * transport, on three simulated nodes. */
 #include "node/service/queues/consume/leases.h"
 #include "node/session/pools.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/router_fixture.h"
 #include <stdio.h>
 
+#include "tests/runner/c_test.h"
+
 enum { SEED = 11, WORKERS = 3, ROOM = 16, WAIT_MS = 5000 };
 
-#define TRANSPORTS(X, ...)                                                                                   \
-    X(CREDIT, __VA_ARGS__), X(SHARED_PREFETCH, __VA_ARGS__), X(LONG_POLL, __VA_ARGS__), X(PULL, __VA_ARGS__)
-#define NAME_OF(transport, ...) transport
-enum consumption { TRANSPORTS(NAME_OF, ) };
+enum consumption { CREDIT, SHARED_PREFETCH, LONG_POLL, PULL };
 
 /* It settles nothing, and asks for messages until it has `room` of them. */
 struct worker {
@@ -155,9 +153,19 @@ static void assert_each_has(unsigned min, unsigned max)
 
 /* ---- turns ---- */
 
-static void test_workers_take_single_messages_and_bursts_in_turn(void **state)
+#define TEST_ALL_TRANSPORTS(name)                                                                            \
+    TEST_CASE(#name " CREDIT", name, set_up, tear_down, (void *)CREDIT);                                     \
+    TEST_CASE(#name " SHARED_PREFETCH", name, set_up, tear_down, (void *)SHARED_PREFETCH);                   \
+    TEST_CASE(#name " LONG_POLL", name, set_up, tear_down, (void *)LONG_POLL);                               \
+    TEST_CASE(#name " PULL", name, set_up, tear_down, (void *)PULL);                                         \
+    TEST_FUNCTION(name)
+
+#define TEST_ON_TRANSPORT(name, transport)                                                                   \
+    TEST_CASE(#name " " #transport, name, set_up, tear_down, (void *)transport);                             \
+    TEST_FUNCTION(name)
+
+TEST_ALL_TRANSPORTS(test_workers_take_single_messages_and_bursts_in_turn)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, transport, ROOM, 0);
@@ -167,9 +175,8 @@ static void test_workers_take_single_messages_and_bursts_in_turn(void **state)
     assert_each_has(9, 9);
 }
 
-static void test_worker_takes_turns_with_other_transports(void **state)
+TEST_ALL_TRANSPORTS(test_worker_takes_turns_with_other_transports)
 {
-    (void)state;
     router_fixture_declare(&f, "order=key");
     start(f.leader, CREDIT, ROOM, 0);
     start(f.follower, transport, ROOM, 0);
@@ -179,9 +186,8 @@ static void test_worker_takes_turns_with_other_transports(void **state)
 }
 
 /* Only the first message of each burst may be leased. */
-static void test_workers_take_bursts_of_one_key_in_turn(void **state)
+TEST_ALL_TRANSPORTS(test_workers_take_bursts_of_one_key_in_turn)
 {
-    (void)state;
     router_fixture_declare(&f, "order=key");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, transport, ROOM, 0);
@@ -195,9 +201,8 @@ static void test_workers_take_bursts_of_one_key_in_turn(void **state)
     assert_each_has(3, 3);
 }
 
-static void test_large_burst_is_shared_evenly_with_other_transports(void **state)
+TEST_ALL_TRANSPORTS(test_large_burst_is_shared_evenly_with_other_transports)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, i == 1 ? transport : CREDIT, 1000, 0);
@@ -205,9 +210,8 @@ static void test_large_burst_is_shared_evenly_with_other_transports(void **state
     assert_each_has(100, 100);
 }
 
-static void test_partitions_do_not_all_serve_the_same_worker(void **state)
+TEST_ALL_TRANSPORTS(test_partitions_do_not_all_serve_the_same_worker)
 {
-    (void)state;
     declare_attached(12, "topic=t");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, transport, ROOM, 0);
@@ -218,9 +222,8 @@ static void test_partitions_do_not_all_serve_the_same_worker(void **state)
     assert_each_has(4, 4);
 }
 
-static void test_worker_gets_its_share_of_several_partitions_beside_consumers(void **state)
+TEST_ALL_TRANSPORTS(test_worker_gets_its_share_of_several_partitions_beside_consumers)
 {
-    (void)state;
     declare_attached(4, "topic=t");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, i == 1 ? transport : CREDIT, ROOM, 0);
@@ -231,9 +234,8 @@ static void test_worker_gets_its_share_of_several_partitions_beside_consumers(vo
     assert_each_has(12, 12);
 }
 
-static void test_worker_keeps_its_turn_between_rare_messages(void **state)
+TEST_ALL_TRANSPORTS(test_worker_keeps_its_turn_between_rare_messages)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, i == 0 ? CREDIT : transport, ROOM, 0);
@@ -244,9 +246,8 @@ static void test_worker_keeps_its_turn_between_rare_messages(void **state)
     assert_each_has(2, 2);
 }
 
-static void test_rate_is_shared_in_turn(void **state)
+TEST_ALL_TRANSPORTS(test_rate_is_shared_in_turn)
 {
-    (void)state;
     router_fixture_declare(&f, "rate=10");
     for (unsigned i = 0; i < WORKERS; i++)
         start(i, transport, ROOM, 0);
@@ -255,9 +256,8 @@ static void test_rate_is_shared_in_turn(void **state)
     assert_each_has(4, 4);
 }
 
-static void test_consumer_priority_holds_also_after_an_election(void **state)
+TEST_ALL_TRANSPORTS(test_consumer_priority_holds_also_after_an_election)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     struct worker *low = start(f.follower, CREDIT, ROOM, -1),
                   *high = start(f.other_follower, transport, ROOM, 0);
@@ -278,9 +278,8 @@ static void on_single_receive(void *data, int status)
 }
 
 /* A new leader first waits for the consumers with higher priorities. */
-static void test_receive_without_wait_finds_the_backlog_after_an_election(void **state)
+TEST_ALL_TRANSPORTS(test_receive_without_wait_finds_the_backlog_after_an_election)
 {
-    (void)state;
     router_fixture_declare(&f, "");
     start(f.follower, CREDIT, 1, -1);
     start(f.other_follower, transport, 1, 0);
@@ -301,9 +300,8 @@ static void test_receive_without_wait_finds_the_backlog_after_an_election(void *
     assert_int_equal(w->count, 1);
 }
 
-static void test_frozen_node_delays_a_message_by_one_offer(void **state)
+TEST_ALL_TRANSPORTS(test_frozen_node_delays_a_message_by_one_offer)
 {
-    (void)state;
     static struct lease_receive others[20];
     router_fixture_declare(&f, "");
     for (size_t i = 0; i < 20; i++) {
@@ -324,9 +322,8 @@ static void test_frozen_node_delays_a_message_by_one_offer(void **state)
 
 /* ---- a waiting worker counts ---- */
 
-static void test_zero_ttl_reaches_a_waiting_worker_and_no_later_one(void **state)
+TEST_ALL_TRANSPORTS(test_zero_ttl_reaches_a_waiting_worker_and_no_later_one)
 {
-    (void)state;
     router_fixture_declare(&f, "ttl=0 dead-letter=drop");
     struct worker *w = start(f.other_follower, transport, ROOM, 0);
     publish_singly(3);
@@ -350,9 +347,8 @@ static void ignore(void *data, int status)
     (void)data, (void)status;
 }
 
-static void test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker(void **state)
+TEST_ALL_TRANSPORTS(test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker)
 {
-    (void)state;
     router_fixture_declare(&f, "ttl=0 dead-letter=drop");
     struct lease_receive gone = {f.queue_id,    1, SIZE_MAX, WAIT_MS, LEASE_MAX_MS, .deliver = reject,
                                  .done = ignore};
@@ -363,9 +359,8 @@ static void test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker(void
     AWAIT(gone.count == 1 && w->count == 1);
 }
 
-static void test_drop_head_spares_the_messages_of_a_waiting_worker(void **state)
+TEST_ALL_TRANSPORTS(test_drop_head_spares_the_messages_of_a_waiting_worker)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=1 overflow=drop-head dead-letter=drop");
     struct worker *w = start(f.other_follower, transport, 4, 0);
     publish(7);
@@ -373,9 +368,8 @@ static void test_drop_head_spares_the_messages_of_a_waiting_worker(void **state)
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).ready, 1);
 }
 
-static void test_reject_publish_admits_the_messages_of_a_waiting_worker(void **state)
+TEST_ALL_TRANSPORTS(test_reject_publish_admits_the_messages_of_a_waiting_worker)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=1 overflow=reject-publish");
     struct worker *w = start(f.other_follower, transport, 4, 0);
     test_publish(p, "q", 7);
@@ -385,9 +379,8 @@ static void test_reject_publish_admits_the_messages_of_a_waiting_worker(void **s
     AWAIT(w->count == 4);
 }
 
-static void test_waiting_worker_is_counted_as_a_consumer(void **state)
+TEST_ALL_TRANSPORTS(test_waiting_worker_is_counted_as_a_consumer)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=2");
     struct worker *w = start(f.follower, transport, ROOM, 0);
     assert_int_equal(visitor_describe(&f.at[0], f.queue_id).consumers, 1);
@@ -398,9 +391,8 @@ static void test_waiting_worker_is_counted_as_a_consumer(void **state)
 
 /* ---- several partitions are one queue ---- */
 
-static void test_urgent_messages_of_any_partition_come_first(void **state)
+TEST_ALL_TRANSPORTS(test_urgent_messages_of_any_partition_come_first)
 {
-    (void)state;
     declare_attached(6, "topic=t priorities=10");
     for (uint32_t i = 0; i < 30; i++)
         produce_to(i % 6, "1");
@@ -412,9 +404,8 @@ static void test_urgent_messages_of_any_partition_come_first(void **state)
         assert_in_range(w->numbers[i], i < 3 ? 33 : i < 6 ? 30 : 0, i < 3 ? 35 : i < 6 ? 32 : 29);
 }
 
-static void test_urgent_poison_lets_other_partitions_pass(void **state)
+TEST_ON_TRANSPORT(test_urgent_poison_lets_other_partitions_pass, CREDIT)
 {
-    (void)state;
     declare_attached(2, "topic=t priorities=10 max-attempts=none");
     produce_to(0, "9");
     produce_to(1, "1");
@@ -427,9 +418,8 @@ static void test_urgent_poison_lets_other_partitions_pass(void **state)
     }
 }
 
-static void test_partitions_with_a_backlog_take_turns(void **state)
+TEST_ON_TRANSPORT(test_partitions_with_a_backlog_take_turns, LONG_POLL)
 {
-    (void)state;
     declare_attached(12, "topic=t");
     for (uint32_t i = 0; i < 40; i++)
         produce_to(i % 2, "0");
@@ -442,9 +432,8 @@ static void test_partitions_with_a_backlog_take_turns(void **state)
     assert_int_equal(from_second, 6);
 }
 
-static void test_long_poll_is_charged_for_its_partitions(void **state)
+TEST_ON_TRANSPORT(test_long_poll_is_charged_for_its_partitions, LONG_POLL)
 {
-    (void)state;
     router_fixture_declare(&f, "partitions=12");
     const struct fair_pool *pool = sessions_pool(f.at[f.follower].session.sessions, POOL_CLIENT_STATE_BYTES);
     const uint64_t before = pool->used;
@@ -452,37 +441,4 @@ static void test_long_poll_is_charged_for_its_partitions(void **state)
     assert_in_range(pool->used - before, 12 * 100, 12 * 1000);
     stop(w);
     assert_int_equal(pool->used, before);
-}
-
-#define TEST_WITH(transport, name)                                                                           \
-    {                                                                                                        \
-#name " " #transport, name, set_up, tear_down, (void *)transport                                     \
-    }
-#define TEST(name) TRANSPORTS(TEST_WITH, name)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_workers_take_single_messages_and_bursts_in_turn),
-        TEST(test_worker_takes_turns_with_other_transports),
-        TEST(test_workers_take_bursts_of_one_key_in_turn),
-        TEST(test_large_burst_is_shared_evenly_with_other_transports),
-        TEST(test_partitions_do_not_all_serve_the_same_worker),
-        TEST(test_worker_gets_its_share_of_several_partitions_beside_consumers),
-        TEST(test_worker_keeps_its_turn_between_rare_messages),
-        TEST(test_rate_is_shared_in_turn),
-        TEST(test_consumer_priority_holds_also_after_an_election),
-        TEST(test_receive_without_wait_finds_the_backlog_after_an_election),
-        TEST(test_frozen_node_delays_a_message_by_one_offer),
-        TEST(test_zero_ttl_reaches_a_waiting_worker_and_no_later_one),
-        TEST(test_zero_ttl_passes_from_a_receive_that_returns_it_to_a_worker),
-        TEST(test_drop_head_spares_the_messages_of_a_waiting_worker),
-        TEST(test_reject_publish_admits_the_messages_of_a_waiting_worker),
-        TEST(test_waiting_worker_is_counted_as_a_consumer),
-        TEST(test_urgent_messages_of_any_partition_come_first),
-        TEST_WITH(CREDIT, test_urgent_poison_lets_other_partitions_pass),
-        TEST_WITH(LONG_POLL, test_partitions_with_a_backlog_take_turns),
-        TEST_WITH(LONG_POLL, test_long_poll_is_charged_for_its_partitions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,10 +3,8 @@
 #include "node/service/queue_router/log_client.h"
 #include "node/service/queues/consume/stream_reader.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 12, MESSAGES = 10 };
 
@@ -98,9 +96,16 @@ static int open_browser(void **state)
         assert_int_equal(source->credit, credit_left);                                                       \
     } while (0)
 
-static void test_credit_is_replaced_and_survives_a_pause(void **state)
+#define TEST_ALL_SOURCES(name)                                                                               \
+    TEST_CASE(#name " receiver", name, open_receiver, router_fixture_tear_down, NULL);                       \
+    TEST_CASE(#name " stream_reader", name, open_stream_reader, router_fixture_tear_down, NULL);             \
+    TEST_CASE(#name " browser", name, open_browser, router_fixture_tear_down, NULL);                         \
+    TEST_FUNCTION(name)
+
+TEST_FIXTURE(NULL, router_fixture_tear_down);
+
+TEST_ALL_SOURCES(test_credit_is_replaced_and_survives_a_pause)
 {
-    (void)state;
     EXPECT(0, 0, 0);
     source_set_credit(source, 5);
     source_set_credit(source, 2);
@@ -128,9 +133,8 @@ static void close_when_drained(void *data)
     source_close(source, NULL, NULL);
 }
 
-static void test_drain_ends_with_the_credit_or_the_messages(void **state)
+TEST_ALL_SOURCES(test_drain_ends_with_the_credit_or_the_messages)
 {
-    (void)state;
     drain(3, on_drained);
     EXPECT(3, 1, 0);
     source_pause(source, true);
@@ -142,9 +146,8 @@ static void test_drain_ends_with_the_credit_or_the_messages(void **state)
     AWAIT(drains == 3);
 }
 
-static void test_drain_that_is_stopped_or_closed_does_not_call_back(void **state)
+TEST_ALL_SOURCES(test_drain_that_is_stopped_or_closed_does_not_call_back)
 {
-    (void)state;
     struct call_outcome outcome = {0};
     struct source_req req = {.data = &outcome};
     drain(100, on_drained);
@@ -158,17 +161,13 @@ static void test_drain_that_is_stopped_or_closed_does_not_call_back(void **state
     assert_int_equal(drains, 0);
 }
 
-#define TEST(name, kind)                                                                                     \
-    ((struct CMUnitTest){#name " " #kind, name, open_##kind, router_fixture_tear_down, NULL})
-#define TEST_ALL(name) TEST(name, receiver), TEST(name, stream_reader), TEST(name, browser)
-
 static void on_failed(void *data, int status, const char *message)
 {
     (void)message;
     *(int *)data = status;
 }
 
-static void test_stream_reader_ends_after_an_error_that_does_not_pass(void **state)
+TEST(test_stream_reader_ends_after_an_error_that_does_not_pass)
 {
     int status = 0;
     const struct session *session = fill_queue(state, "stream=true");
@@ -185,16 +184,4 @@ static void test_stream_reader_ends_after_an_error_that_does_not_pass(void **sta
     router_fixture_run(&f, 2000);
     assert_int_equal(status, ERR_UNKNOWN_PARTITION);
     source_close(source, NULL, NULL);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST_ALL(test_credit_is_replaced_and_survives_a_pause),
-        TEST_ALL(test_drain_ends_with_the_credit_or_the_messages),
-        TEST_ALL(test_drain_that_is_stopped_or_closed_does_not_call_back),
-        cmocka_unit_test_teardown(test_stream_reader_ends_after_an_error_that_does_not_pass,
-                                  router_fixture_tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

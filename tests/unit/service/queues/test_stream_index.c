@@ -6,12 +6,10 @@
 #include "node/service/metadata_view.h"
 #include "proto/util/memory.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { MESSAGES_MAX = 16384, SUBJECT_BYTES = 2200, CACHE_BYTES = 12 * PAGE_SIZE_SMALL, NONE = -1 };
 
@@ -142,6 +140,8 @@ static int set_up(void **state)
     long_subject_bytes = 1;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static void on_result(struct stream_call *call, int status, const struct stream_result *r)
 {
@@ -467,9 +467,8 @@ static void run_round(unsigned subjects)
 
 /* ---- tests ---- */
 
-static void test_index_agrees_with_model_through_elections_and_restarts(void **state)
+TEST(test_index_agrees_with_model_through_elections_and_restarts)
 {
-    (void)state;
     const unsigned subjects = 10 + draw(290);
     for (unsigned round = 0; round < 20; round++) {
         if (round == 14) { /* The index switches to large pages. */
@@ -487,9 +486,8 @@ static void test_index_agrees_with_model_through_elections_and_restarts(void **s
     }
 }
 
-static void test_concurrent_conditions_have_one_winner(void **state)
+TEST(test_concurrent_conditions_have_one_winner)
 {
-    (void)state;
     const struct topic_destination absent = {.has_expected_subject_end = true};
     test_publisher_open(other, &f.at[f.other_follower], (struct publisher_options){0});
     for (unsigned i = 0; i < 100; i++)
@@ -502,9 +500,8 @@ static void test_concurrent_conditions_have_one_winner(void **state)
     }
 }
 
-static void test_put_shares_batch_and_commit_with_its_removal(void **state)
+TEST(test_put_shares_batch_and_commit_with_its_removal)
 {
-    (void)state;
     set_limit("retention.subject.messages", &model.subject_messages, 1);
     for (unsigned i = 0; i < 5; i++)
         put(i * 5);
@@ -523,9 +520,8 @@ static void test_put_shares_batch_and_commit_with_its_removal(void **state)
     assert_true(sim_disk_sync_count(cluster->hosts[f.leader]) <= syncs + 1);
 }
 
-static void test_deposed_leader_answers_no_query(void **state)
+TEST(test_deposed_leader_answers_no_query)
 {
-    (void)state;
     unsigned old = f.leader;
     put(0);
     test_publisher_confirm(p);
@@ -534,9 +530,8 @@ static void test_deposed_leader_answers_no_query(void **state)
     sim_heal_all(cluster->sim);
 }
 
-static void test_uncommitted_purge_is_undone(void **state)
+TEST(test_uncommitted_purge_is_undone)
 {
-    (void)state;
     unsigned old = f.leader;
     for (unsigned i = 0; i < 200; i++)
         put(i);
@@ -550,9 +545,8 @@ static void test_uncommitted_purge_is_undone(void **state)
 }
 
 /* Such a purge starts the index again, instead of removing each message from it. */
-static void test_purge_of_most_messages_keeps_the_rest(void **state)
+TEST(test_purge_of_most_messages_keeps_the_rest)
 {
-    (void)state;
     struct client c;
     uint8_t id[16];
     memcpy(id, view_visible_topic(&f.at[0].session, "t", 1)->id, sizeof id);
@@ -570,9 +564,8 @@ static void test_purge_of_most_messages_keeps_the_rest(void **state)
     client_close(&c);
 }
 
-static void test_messages_expire_without_a_call(void **state)
+TEST(test_messages_expire_without_a_call)
 {
-    (void)state;
     configure("retention.ms", "1000");
     put(0);
     test_publisher_confirm(p);
@@ -587,9 +580,8 @@ static void test_messages_expire_without_a_call(void **state)
     check_found((struct stream_request){.action = STREAM_LAST}, NULL, NONE);
 }
 
-static void test_limits_apply_to_compressed_batches_of_producers(void **state)
+TEST(test_limits_apply_to_compressed_batches_of_producers)
 {
-    (void)state;
     struct client c;
     int64_t offset;
     uint8_t id[16];
@@ -604,9 +596,8 @@ static void test_limits_apply_to_compressed_batches_of_producers(void **state)
     client_close(&c);
 }
 
-static void test_restart_uses_checkpoint_and_damage_causes_rebuild(void **state)
+TEST(test_restart_uses_checkpoint_and_damage_causes_rebuild)
 {
-    (void)state;
     char path[4200];
     const unsigned node = f.other_follower;
     for (unsigned i = 0; i < 600; i++)
@@ -636,9 +627,8 @@ static void put_many(unsigned count, unsigned step)
     router_fixture_run(&f, 1000);
 }
 
-static void test_restart_reads_no_pages_for_earlier_removals(void **state)
+TEST(test_restart_reads_no_pages_for_earlier_removals)
 {
-    (void)state;
     const unsigned node = f.other_follower;
     set_limit("retention.subject.messages", &model.subject_messages, 1);
     put_many(600, 1);
@@ -655,9 +645,8 @@ static void test_restart_reads_no_pages_for_earlier_removals(void **state)
     assert_in_range(index_at(node)->shared->cache.reads, 1, 15);
 }
 
-static void test_leadership_returns_only_to_a_loaded_index(void **state)
+TEST(test_leadership_returns_only_to_a_loaded_index)
 {
-    (void)state;
     const unsigned node = f.leader;
     local_nodes_kill_node(cluster, node);
     AWAIT(find_newest_leader());
@@ -673,25 +662,10 @@ static void test_leadership_returns_only_to_a_loaded_index(void **state)
     assert_int_not_equal(partition_leader_term(replica(node)), 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_index_agrees_with_model_through_elections_and_restarts),
-        TEST(test_concurrent_conditions_have_one_winner),
-        TEST(test_put_shares_batch_and_commit_with_its_removal),
-        TEST(test_deposed_leader_answers_no_query),
-        TEST(test_uncommitted_purge_is_undone),
-        TEST(test_purge_of_most_messages_keeps_the_rest),
-        TEST(test_messages_expire_without_a_call),
-        TEST(test_limits_apply_to_compressed_batches_of_producers),
-        TEST(test_restart_uses_checkpoint_and_damage_causes_rebuild),
-        TEST(test_restart_reads_no_pages_for_earlier_removals),
-        TEST(test_leadership_returns_only_to_a_loaded_index),
-    };
     if (getenv("SEED") != NULL)
         seed = strtoull(getenv("SEED"), NULL, 0);
     printf("seed %llu\n", (unsigned long long)seed);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -9,12 +9,10 @@
 #include "proto/util/memory.h"
 #include "tests/unit/support/router_fixture.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static struct router_fixture f;
 static struct local_nodes *const cluster = &f.cluster;
@@ -78,6 +76,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, router_fixture_tear_down);
+
 static void put(const char *subject, bool rolls_up)
 {
     const struct record_header header = {HEADER_ROLLUP, strlen(HEADER_ROLLUP), (const void *)"all", 3};
@@ -131,9 +131,8 @@ static void end_transaction(bool commits)
     AWAIT(partition_last_stable_offset(leader()) == partition_high_watermark(leader()));
 }
 
-static void test_only_committed_transactions_displace_messages(void **state)
+TEST(test_only_committed_transactions_displace_messages)
 {
-    (void)state;
     configure("retention.messages", "2");
     put("a", false);
     test_publisher_confirm(p);
@@ -147,9 +146,8 @@ static void test_only_committed_transactions_displace_messages(void **state)
     assert_int_equal(partition_first_offset(leader()), 6);
 }
 
-static void test_read_behind_open_transaction_is_not_stale(void **state)
+TEST(test_read_behind_open_transaction_is_not_stale)
 {
-    (void)state;
     const struct stream_request last = {STREAM_LAST, .filters = "key", .filters_size = 4};
     put("key", false);
     test_publisher_confirm(p);
@@ -179,9 +177,8 @@ static void on_queried(struct partition_query *query, int status)
     outcome = (struct call_outcome){true, status};
 }
 
-static void test_long_transaction_is_named_as_the_cause(void **state)
+TEST(test_long_transaction_is_named_as_the_cause)
 {
-    (void)state;
     const struct stream_request requests[] = {{STREAM_LAST, .end_offset = INT64_MAX},
                                               {STREAM_NEXT, .end_offset = INT64_MAX},
                                               {STREAM_GET, .offset = 2},
@@ -214,9 +211,8 @@ static void test_long_transaction_is_named_as_the_cause(void **state)
     assert_int_equal(test_publisher_await(p), 0);
 }
 
-static void test_bucket_rejects_transactions(void **state)
+TEST(test_bucket_rejects_transactions)
 {
-    (void)state;
     send_in_transaction(1);
     configure("retention.subject.messages", "1");
     put("a", false);
@@ -253,21 +249,18 @@ static void check_oversized_dead_letter(const char *discard)
     assert_int_equal(count_messages(), 2);
 }
 
-static void test_oversized_dead_letter_lets_others_pass(void **state)
+TEST(test_oversized_dead_letter_lets_others_pass)
 {
-    (void)state;
     check_oversized_dead_letter("new");
 }
 
-static void test_oversized_dead_letter_is_not_displaced(void **state)
+TEST(test_oversized_dead_letter_is_not_displaced)
 {
-    (void)state;
     check_oversized_dead_letter("old");
 }
 
-static void test_dead_letters_enter_as_far_as_they_fit(void **state)
+TEST(test_dead_letters_enter_as_far_as_they_fit)
 {
-    (void)state;
     configure("retention.messages", "3");
     configure("retention.discard", "new");
     uint64_t id = visitor_declare(&f.at[0], "q", "dead-letter-queue=t");
@@ -292,9 +285,8 @@ static void on_declared(struct definition_req *req, int status)
     outcome = (struct call_outcome){true, status};
 }
 
-static void test_topic_that_awaits_its_queues_is_no_target_of_dead_letters(void **state)
+TEST(test_topic_that_awaits_its_queues_is_no_target_of_dead_letters)
 {
-    (void)state;
     const struct topic_config_entry entries[] = {{.name = "retention.policy", .value = "interest"},
                                                  {.name = "retention.discard", .value = "new"}};
     configure("retention.discard", "new");
@@ -318,9 +310,8 @@ static void test_topic_that_awaits_its_queues_is_no_target_of_dead_letters(void 
 
 /* ---- an index that is behind ---- */
 
-static void test_stalled_index_confirms_nothing_beyond_a_limit(void **state)
+TEST(test_stalled_index_confirms_nothing_beyond_a_limit)
 {
-    (void)state;
     configure("retention.messages", "1");
     assert_int_equal(count_messages(), 0);
     stall_leader(true);
@@ -341,9 +332,8 @@ static void test_stalled_index_confirms_nothing_beyond_a_limit(void **state)
     assert_true(count_messages() == 1 && result.state.end_offset == 3);
 }
 
-static void test_nothing_is_appended_during_a_rebuild(void **state)
+TEST(test_nothing_is_appended_during_a_rebuild)
 {
-    (void)state;
     configure("retention.messages", "1");
     put("a", false);
     test_publisher_confirm(p);
@@ -384,9 +374,8 @@ static void start_fetch(unsigned node, int64_t offset)
                                                                              1 << 20, NULL, on_fetched);
 }
 
-static void test_fetch_gets_no_expired_message_before_its_removal(void **state)
+TEST(test_fetch_gets_no_expired_message_before_its_removal)
 {
-    (void)state;
     configure("retention.ms", "20000");
     put("old", false);
     test_publisher_confirm(p);
@@ -407,9 +396,8 @@ static void test_fetch_gets_no_expired_message_before_its_removal(void **state)
     assert_true(await_call(cluster, &outcome) == 0 && fetched_offset == 1);
 }
 
-static void test_change_of_the_storage_type_counts_the_bytes_again(void **state)
+TEST(test_change_of_the_storage_type_counts_the_bytes_again)
 {
-    (void)state;
     put("a", false);
     test_publisher_confirm(p);
     assert_int_equal(count_messages(), 1);
@@ -471,10 +459,9 @@ static void elect_observed_leader(void)
     assert_int_equal(await_call(cluster, &outcome), 0);
 }
 
-static void test_filtered_count_survives_elections_and_removals(void **state)
+TEST(test_filtered_count_survives_elections_and_removals)
 {
     enum { KEYS = 1000, UPDATES = 5 };
-    (void)state;
     configure("retention.messages", "100000");
     configure("retention.subject.messages", "1");
     uint64_t id = visitor_declare(&f.at[0], "q", "topic=t subjects=a.* count-backlog=true");
@@ -501,9 +488,8 @@ static void test_filtered_count_survives_elections_and_removals(void **state)
     expect_counts(id, 0, KEYS + 3 * UPDATES + 1);
 }
 
-static void test_consumer_gets_no_expired_message_while_index_is_behind(void **state)
+TEST(test_consumer_gets_no_expired_message_while_index_is_behind)
 {
-    (void)state;
     uint64_t id = visitor_declare(&f.at[0], "q", "topic=t");
     configure("retention.ms", "2000");
     put("a", false);
@@ -518,9 +504,8 @@ static void test_consumer_gets_no_expired_message_while_index_is_behind(void **s
     assert_int_equal(r->messages[0].ref.offset, 1);
 }
 
-static void test_ignored_rollup_stays_ignored_after_a_rebuild(void **state)
+TEST(test_ignored_rollup_stays_ignored_after_a_rebuild)
 {
-    (void)state;
     put("a", false);
     put("b", true);
     test_publisher_confirm(p);
@@ -539,9 +524,8 @@ static void test_ignored_rollup_stays_ignored_after_a_rebuild(void **state)
     assert_int_equal(count_messages(), 1);
 }
 
-static void test_index_recovers_from_full_disks(void **state)
+TEST(test_index_recovers_from_full_disks)
 {
-    (void)state;
     char subject[200];
     configure("retention.messages", "300");
     for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
@@ -565,9 +549,8 @@ static void test_index_recovers_from_full_disks(void **state)
         AWAIT(index_of(replica(i))->catalog.messages == (uint64_t)kept);
 }
 
-static void test_failing_file_stops_no_other_index(void **state)
+TEST(test_failing_file_stops_no_other_index)
 {
-    (void)state;
     char text[4200];
     configure("retention.discard", "new"); /* Without a limit, the publishers do not wait for the index. */
     configure("retention.messages", "-1");
@@ -611,9 +594,8 @@ static void load_old_checkpoint(int64_t end_offset)
     index_follow_term(x);
 }
 
-static void test_checkpoint_of_lost_records_stays_invalid(void **state)
+TEST(test_checkpoint_of_lost_records_stays_invalid)
 {
-    (void)state;
     const struct stream_indexes *shared = index_of(leader())->shared;
     assert_int_equal(count_messages(), 0);
     load_old_checkpoint(2);
@@ -625,32 +607,10 @@ static void test_checkpoint_of_lost_records_stays_invalid(void **state)
     assert_true(count_messages() == 3 && shared->rebuilds == 2);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
+int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        TEST(test_only_committed_transactions_displace_messages),
-        TEST(test_dead_letters_enter_as_far_as_they_fit),
-        TEST(test_topic_that_awaits_its_queues_is_no_target_of_dead_letters),
-        TEST(test_stalled_index_confirms_nothing_beyond_a_limit),
-        TEST(test_nothing_is_appended_during_a_rebuild),
-        TEST(test_fetch_gets_no_expired_message_before_its_removal),
-        TEST(test_change_of_the_storage_type_counts_the_bytes_again),
-        TEST(test_consumer_gets_no_expired_message_while_index_is_behind),
-        TEST(test_ignored_rollup_stays_ignored_after_a_rebuild),
-        TEST(test_index_recovers_from_full_disks),
-        TEST(test_read_behind_open_transaction_is_not_stale),
-        TEST(test_long_transaction_is_named_as_the_cause),
-        TEST(test_bucket_rejects_transactions),
-        TEST(test_oversized_dead_letter_lets_others_pass),
-        TEST(test_oversized_dead_letter_is_not_displaced),
-        TEST(test_filtered_count_survives_elections_and_removals),
-        TEST(test_failing_file_stops_no_other_index),
-        TEST(test_checkpoint_of_lost_records_stays_invalid),
-    };
     if (getenv("SEED") != NULL)
         seed = strtoull(getenv("SEED"), NULL, 0);
     printf("seed %llu\n", (unsigned long long)seed);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

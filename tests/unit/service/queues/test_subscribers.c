@@ -11,11 +11,9 @@
 #include "proto/queue/binding_filter.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 5, BODY_BYTES = 600 * 1024 /* Each such message has its own batch. */ };
 
@@ -80,6 +78,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, router_fixture_tear_down);
+
 static int publish(struct publication publication)
 {
     p->sent++;
@@ -142,11 +142,10 @@ static bool check_setting(const char *name, const char *value)
 }
 
 /* It tries the words that describe a setting's values, which include all choices, and then low values. */
-static void test_no_setting_of_a_subscriber_fails_a_publish(void **state)
+TEST(test_no_setting_of_a_subscriber_fails_a_publish)
 {
     const struct queue_setting_key *key;
     unsigned checked = 0;
-    (void)state;
     message.delay_ms = 1;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
         char allowed[256], *rest = allowed;
@@ -161,12 +160,11 @@ static void test_no_setting_of_a_subscriber_fails_a_publish(void **state)
     assert_delivered(2 * checked);
 }
 
-static void test_policy_of_a_subscriber_fails_only_a_direct_send(void **state)
+TEST(test_policy_of_a_subscriber_fails_only_a_direct_send)
 {
     const struct queue_setting policy = {SETTING_ACCESS_POLICY,
                                          "{\"Statement\":{\"Effect\":\"Deny\",\"Principal\":\"*\",\"Action\":"
                                          "\"sqs:SendMessage\",\"Resource\":\"*\"}}"};
-    (void)state;
     uint64_t id = visitor_declare(&alice, "s", "");
     visitor_bind(&alice, "amq.topic", "s", "#");
     queue_alter(&alice.session, &definition, VHOST_DEFAULT, "s", &policy, 1, on_defined);
@@ -191,12 +189,11 @@ static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose,
     return log_id == rejecting_log || log_id == other_rejecting_log ? error_set_code(error, rejection) : 0;
 }
 
-static void test_each_final_error_of_a_leader_is_counted_or_reported(void **state)
+TEST(test_each_final_error_of_a_leader_is_counted_or_reported)
 {
 #define X(name, ...) ERR_##name,
     static const int errors[] = {ERROR_TABLE(X)};
 #undef X
-    (void)state;
     uint64_t id = visitor_declare(&alice, "s", ""), count = 0;
     visitor_bind(&alice, "amq.topic", "s", "#");
     const struct metadata *m = cluster_metadata(admin->session.service->cluster);
@@ -222,9 +219,8 @@ static void test_each_final_error_of_a_leader_is_counted_or_reported(void **stat
     assert_int_equal(visitor_describe(admin, id).published, count + 4);
 }
 
-static void test_reject_publish_fails_a_commit_whose_declines_then_do_not_count(void **state)
+TEST(test_reject_publish_fails_a_commit_whose_declines_then_do_not_count)
 {
-    (void)state;
     visitor_declare(&alice, "small", "max-message-bytes=1");
     visitor_declare(&alice, "full", "max-length=0 overflow=reject-publish");
     visitor_bind(&alice, "amq.topic", "small", "#");
@@ -250,9 +246,8 @@ static void exceed_quotas(uint64_t queue_id, uint64_t other_id)
         cluster->nodes[i]->service.broker->options.admit = reject_batch;
 }
 
-static void test_direct_exchange_reports_why_no_queue_takes_a_message(void **state)
+TEST(test_direct_exchange_reports_why_no_queue_takes_a_message)
 {
-    (void)state;
     uint64_t small = visitor_declare(&alice, "small", "max-message-bytes=1");
     uint64_t a = visitor_declare(&alice, "a", ""), b = visitor_declare(&alice, "b", "");
     visitor_bind(&alice, "amq.fanout", "small", "");
@@ -272,9 +267,8 @@ static void test_direct_exchange_reports_why_no_queue_takes_a_message(void **sta
     assert_delivered(2);
 }
 
-static void test_own_storage_quota_fails_a_publish(void **state)
+TEST(test_own_storage_quota_fails_a_publish)
 {
-    (void)state;
     visitor_declare(&alice, "s", "");
     visitor_bind(&alice, "amq.topic", "s", "#");
     exceed_quotas(f.queue_id, f.queue_id);
@@ -282,13 +276,12 @@ static void test_own_storage_quota_fails_a_publish(void **state)
     assert_delivered(0);
 }
 
-static void test_full_stream_of_another_user_declines_behind_a_topic_exchange(void **state)
+TEST(test_full_stream_of_another_user_declines_behind_a_topic_exchange)
 {
     const struct acl rule = alice_may(ACL_ALL, ACL_TOPIC, "s");
     const struct topic_config_entry entries[] = {{.name = "retention.messages", .value = "1"},
                                                  {.name = "retention.discard", .value = "new"}};
     struct admin_req grant = {0}, change = {0};
-    (void)state;
     admin_create_acls(&admin->session, &grant, &rule, 1, on_granted);
     assert_int_equal(await_call(cluster, &outcome), 0);
     visitor_declare(&alice, "s", "stream=true");
@@ -314,11 +307,10 @@ static void test_full_stream_of_another_user_declines_behind_a_topic_exchange(vo
 
 /* ---- costs ---- */
 
-static void test_thousands_of_simple_selectors_fit_at_any_rate(void **state)
+TEST_WITH(test_thousands_of_simple_selectors_fit_at_any_rate, NULL, NULL)
 {
     enum { SENDER = 1, SUBSCRIBER, SELECTORS = 5000, COST = 3000 };
     struct routing_budget budget = {0};
-    (void)state;
     for (unsigned i = 0; i < 20 * SELECTORS; i++) {
         if (i % SELECTORS == 0)
             routing_budget_begin(&budget, SENDER, 1);
@@ -328,9 +320,8 @@ static void test_thousands_of_simple_selectors_fit_at_any_rate(void **state)
     routing_budget_close(&budget);
 }
 
-static void test_fan_out_beyond_a_limit_costs_only_its_user(void **state)
+TEST(test_fan_out_beyond_a_limit_costs_only_its_user)
 {
-    (void)state;
     for (char name[] = "a"; name[0] < 'a' + 6; name[0]++) {
         visitor_declare(&alice, name, "");
         visitor_bind(&alice, "amq.topic", name, "#");
@@ -369,12 +360,11 @@ static void send_fan_out(struct test_publisher *publisher, size_t bytes)
     publisher_send(publisher->publisher, &message);
 }
 
-static void test_concurrent_fan_outs_wait_for_memory(void **state)
+TEST(test_concurrent_fan_outs_wait_for_memory)
 {
     enum { PUBLISHERS = 12 };
     static struct test_publisher publishers[PUBLISHERS];
     const struct service *service = admin->session.service;
-    (void)state;
     (void)prepare_fan_outs();
     for (unsigned i = 0; i < PUBLISHERS; i++) {
         test_publisher_open(&publishers[i], admin,
@@ -391,9 +381,8 @@ static void test_concurrent_fan_outs_wait_for_memory(void **state)
     assert_delivered(PUBLISHERS);
 }
 
-static void test_largest_fan_out_of_a_second_user_waits_and_is_reported(void **state)
+TEST(test_largest_fan_out_of_a_second_user_waits_and_is_reported)
 {
-    (void)state;
     struct test_publisher *second = prepare_fan_outs();
     sim_host_isolate(cluster->hosts[f.follower]);
     send_fan_out(p, FAN_OUT_BYTES);
@@ -409,10 +398,9 @@ static void test_largest_fan_out_of_a_second_user_waits_and_is_reported(void **s
     assert_false(second->is_blocked);
 }
 
-static void test_largest_fan_out_is_not_starved_by_smaller_ones(void **state)
+TEST(test_largest_fan_out_is_not_starved_by_smaller_ones)
 {
     enum { MESSAGES = 80 };
-    (void)state;
     struct test_publisher *large = prepare_fan_outs();
     for (unsigned i = 0; i < MESSAGES; i++)
         send_fan_out(p, FAN_OUT_BYTES / 10);
@@ -427,10 +415,9 @@ static void test_largest_fan_out_is_not_starved_by_smaller_ones(void **state)
 }
 
 /* The selectors never match. They lead to the queue through a cycle of exchanges. */
-static void test_costly_selectors_are_counted_for_their_user_alone(void **state)
+TEST(test_costly_selectors_are_counted_for_their_user_alone)
 {
     static char token[60000];
-    (void)state;
     uint64_t id = visitor_declare(&alice, "s", "");
     visitor_bind(&alice, "amq.fanout", "s", "");
     subscribe(&alice, (struct binding_meta){"amq.fanout", "amq.topic", true, .routing_key = ""});
@@ -464,10 +451,9 @@ static void test_costly_selectors_are_counted_for_their_user_alone(void **state)
     assert_int_equal(publish(message), ERR_TOO_LARGE);
 }
 
-static void test_costly_patterns_are_counted_for_their_user_alone(void **state)
+TEST(test_costly_patterns_are_counted_for_their_user_alone)
 {
     const char *keys[1000];
-    (void)state;
     uint64_t id = visitor_declare(&alice, "s", ""), other = visitor_declare(admin, "other", "");
     visitor_bind(admin, "amq.topic", "other", "a.*");
     for (unsigned i = 0; i < 20; i++) {
@@ -488,11 +474,10 @@ static void test_costly_patterns_are_counted_for_their_user_alone(void **state)
     assert_delivered(1);
 }
 
-static void test_costly_filter_policy_is_counted_for_its_user_alone(void **state)
+TEST(test_costly_filter_policy_is_counted_for_its_user_alone)
 {
     static char json[100000];
     char policy[2048], *end = stpcpy(policy, "{\"k\":[0");
-    (void)state;
     for (unsigned i = 2; i < 120; i++)
         end += sprintf(end, ",%u", i);
     strcpy(end, "]}");
@@ -518,9 +503,8 @@ static void test_costly_filter_policy_is_counted_for_its_user_alone(void **state
 
 /* ---- duplicate ids ---- */
 
-static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(void **state)
+TEST(test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id)
 {
-    (void)state;
     visitor_declare(admin, "w", "dedup-window=1h");
     const struct publication ordinary = {"", "w", .record = message.record};
     assert_int_equal(publish(ordinary), 0);
@@ -535,9 +519,8 @@ static void test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id(v
     assert_delivered(1);
 }
 
-static void test_idempotency_key_expires_without_ending_a_duplicate_id(void **state)
+TEST(test_idempotency_key_expires_without_ending_a_duplicate_id)
 {
-    (void)state;
     uint64_t id = visitor_declare(admin, "plain", "");
     const struct publication keyed = {"", "plain", .record = message.record, .has_idempotency_key = true},
                              demanding = {"", "plain", .record = message.record, .needs_dedup = true};
@@ -550,9 +533,8 @@ static void test_idempotency_key_expires_without_ending_a_duplicate_id(void **st
     }
 }
 
-static void test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream(void **state)
+TEST(test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream)
 {
-    (void)state;
     visitor_declare(admin, "s", "stream=true");
     uint64_t id = visitor_declare(admin, "attached", "topic=s");
     message = (struct publication){"", "attached", .record = message.record, .needs_dedup = true};
@@ -563,31 +545,4 @@ static void test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_s
     assert_int_equal(visitor_describe(admin, id).published, 1);
     message.routing_key = "s";
     assert_int_equal(publish(message), ERR_UNSUPPORTED);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_no_setting_of_a_subscriber_fails_a_publish),
-        TEST(test_policy_of_a_subscriber_fails_only_a_direct_send),
-        TEST(test_each_final_error_of_a_leader_is_counted_or_reported),
-        TEST(test_reject_publish_fails_a_commit_whose_declines_then_do_not_count),
-        TEST(test_direct_exchange_reports_why_no_queue_takes_a_message),
-        TEST(test_full_stream_of_another_user_declines_behind_a_topic_exchange),
-        TEST(test_own_storage_quota_fails_a_publish),
-        cmocka_unit_test(test_thousands_of_simple_selectors_fit_at_any_rate),
-        TEST(test_fan_out_beyond_a_limit_costs_only_its_user),
-        TEST(test_concurrent_fan_outs_wait_for_memory),
-        TEST(test_largest_fan_out_of_a_second_user_waits_and_is_reported),
-        TEST(test_largest_fan_out_is_not_starved_by_smaller_ones),
-        TEST(test_costly_selectors_are_counted_for_their_user_alone),
-        TEST(test_costly_patterns_are_counted_for_their_user_alone),
-        TEST(test_costly_filter_policy_is_counted_for_its_user_alone),
-        TEST(test_ordinary_duplicate_does_not_fail_a_commit_with_a_duplicate_id),
-        TEST(test_idempotency_key_expires_without_ending_a_duplicate_id),
-        TEST(test_duplicate_id_is_obeyed_by_an_attached_queue_and_rejected_by_a_stream),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

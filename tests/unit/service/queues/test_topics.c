@@ -3,11 +3,9 @@
 #include "node/service/data/partition_query.h"
 #include "node/service/metadata_view.h"
 #include "tests/unit/support/router_fixture.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEED = 94, WINDOW_MS = 20000 };
 
@@ -25,6 +23,8 @@ static int set_up(void **state)
     *state = &f;
     return 0;
 }
+
+TEST_FIXTURE(set_up, router_fixture_tear_down);
 
 static void on_changed(struct admin_req *req, int status)
 {
@@ -120,9 +120,8 @@ static int describe(unsigned node)
 
 /* ---- queues ---- */
 
-static void test_queue_reports_offset_of_original_across_an_election(void **state)
+TEST(test_queue_reports_offset_of_original_across_an_election)
 {
-    (void)state;
     const struct topic_destination queue = {0};
     router_fixture_declare(&f, "dedup-window=1m");
     publish_to(p, queue, "aab bc");
@@ -138,9 +137,8 @@ static void test_queue_reports_offset_of_original_across_an_election(void **stat
     expect("0d 5");
 }
 
-static void test_reused_id_after_a_step_of_all_clocks_blocks_no_message(void **state)
+TEST(test_reused_id_after_a_step_of_all_clocks_blocks_no_message)
 {
-    (void)state;
     const struct topic_destination queue = {0};
     router_fixture_declare(&f, "dedup-window=2s");
     for (unsigned node = 0; node < LOCAL_NODES_MAX; node++)
@@ -153,9 +151,8 @@ static void test_reused_id_after_a_step_of_all_clocks_blocks_no_message(void **s
     expect("1 2 1d");
 }
 
-static void test_offset_counts_dead_letters_and_is_unknown_for_two_logs(void **state)
+TEST(test_offset_counts_dead_letters_and_is_unknown_for_two_logs)
 {
-    (void)state;
     router_fixture_declare(&f, "max-length=1 overflow=reject-publish-dlx");
     test_publish(p, "q", 2);
     test_publish_one(p, (struct publication){.routing_key = "q", .delay_ms = 60000});
@@ -169,9 +166,8 @@ static void test_offset_counts_dead_letters_and_is_unknown_for_two_logs(void **s
 
 /* ---- topics ---- */
 
-static void test_topic_keeps_order_and_offsets_when_batches_are_repeated(void **state)
+TEST(test_topic_keeps_order_and_offsets_when_batches_are_repeated)
 {
-    (void)state;
     create(1, "0", "producer");
     for (unsigned i = 0; i < 400; i++) {
         publish("aa ");
@@ -189,9 +185,8 @@ static void test_topic_keeps_order_and_offsets_when_batches_are_repeated(void **
     assert_int_equal(query.summary.end_offset, p->sent);
 }
 
-static void test_compressed_topic_drops_duplicates_across_an_election_within_the_window(void **state)
+TEST(test_compressed_topic_drops_duplicates_across_an_election_within_the_window)
 {
-    (void)state;
     create(1, "20000", "lz4");
     publish("aab bc");
     expect("0 0d 1 2 1d 3");
@@ -207,9 +202,8 @@ static void test_compressed_topic_drops_duplicates_across_an_election_within_the
     expect("8");
 }
 
-static void test_two_nodes_with_the_same_ids_get_the_same_offsets(void **state)
+TEST(test_two_nodes_with_the_same_ids_get_the_same_offsets)
 {
-    (void)state;
     create(1, "20000", "producer");
     p->padding = other->padding = 10000; /* The ids span several segments. */
     for (char id = 'a'; id <= 'z'; id++) {
@@ -227,9 +221,8 @@ static void test_two_nodes_with_the_same_ids_get_the_same_offsets(void **state)
     expect("0d 25d");
 }
 
-static void test_unexpected_offset_fails_only_its_message(void **state)
+TEST(test_unexpected_offset_fails_only_its_message)
 {
-    (void)state;
     create(1, "20000", "producer");
     publish_at(1, " ");
     publish_at(0, "a");
@@ -243,9 +236,8 @@ static void test_unexpected_offset_fails_only_its_message(void **state)
     expect("4 5c");
 }
 
-static void test_publish_selects_partition_and_reaches_attached_queue(void **state)
+TEST(test_publish_selects_partition_and_reaches_attached_queue)
 {
-    (void)state;
     create(3, "20000", "producer");
     test_consume(&f.receivers[0], &f.at[0], visitor_declare(&f.at[0], "q", "topic=t"), 0);
     publish_to(p, (struct topic_destination){.name = "t", .partition = 2}, " ");
@@ -259,9 +251,8 @@ static void test_publish_selects_partition_and_reaches_attached_queue(void **sta
         assert_true(d->ref.partition == p->partition[d->number] && d->ref.offset == p->offset[d->number]);
 }
 
-static void test_publish_to_missing_or_deleted_topic_fails(void **state)
+TEST(test_publish_to_missing_or_deleted_topic_fails)
 {
-    (void)state;
     struct admin_req req = {0};
     create(1, "0", "producer");
     publish_to(p, (struct topic_destination){.name = "missing"}, " ");
@@ -280,9 +271,8 @@ static void test_publish_to_missing_or_deleted_topic_fails(void **state)
 
 /* ---- queries ---- */
 
-static void test_queries_work_on_any_node_and_across_an_election(void **state)
+TEST(test_queries_work_on_any_node_and_across_an_election)
 {
-    (void)state;
     const struct partition_summary *s = &query.summary;
     create(1, "0", "zstd");
     assert_int_equal(describe(f.leader), 0);
@@ -307,9 +297,8 @@ static void test_queries_work_on_any_node_and_across_an_election(void **state)
     sim_heal_all(cluster->sim);
 }
 
-static void test_query_ends_at_any_stage_when_canceled_or_stopped(void **state)
+TEST(test_query_ends_at_any_stage_when_canceled_or_stopped)
 {
-    (void)state;
     create(1, "0", "producer");
     publish(" ");
     test_publisher_confirm(p);
@@ -331,24 +320,4 @@ static void test_query_ends_at_any_stage_when_canceled_or_stopped(void **state)
     router_fixture_run(&f, 1);
     local_nodes_stop_node(cluster, f.leader, false);
     assert_int_equal(await_call(cluster, &outcome), ERR_SHUTTING_DOWN);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_queue_reports_offset_of_original_across_an_election),
-        TEST(test_reused_id_after_a_step_of_all_clocks_blocks_no_message),
-        TEST(test_offset_counts_dead_letters_and_is_unknown_for_two_logs),
-        TEST(test_topic_keeps_order_and_offsets_when_batches_are_repeated),
-        TEST(test_compressed_topic_drops_duplicates_across_an_election_within_the_window),
-        TEST(test_two_nodes_with_the_same_ids_get_the_same_offsets),
-        TEST(test_unexpected_offset_fails_only_its_message),
-        TEST(test_publish_selects_partition_and_reaches_attached_queue),
-        TEST(test_publish_to_missing_or_deleted_topic_fails),
-        TEST(test_queries_work_on_any_node_and_across_an_election),
-        TEST(test_query_ends_at_any_stage_when_canceled_or_stopped),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

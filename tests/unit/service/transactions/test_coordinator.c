@@ -6,11 +6,9 @@
 #include "node/transaction/internal.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/transaction_producer.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { NODES = 3, PARTITIONS = 3, LONG_MS = 600000 };
 
@@ -46,6 +44,8 @@ static int set_up(void **state)
     *state = cluster;
     return 0;
 }
+
+TEST_FIXTURE(set_up, local_nodes_tear_down);
 
 static void write_to(struct test_producer *producer, const char *topic)
 {
@@ -110,23 +110,20 @@ static void check_outcomes(enum transaction_protocol protocol)
     assert_true(total("flotilla_transaction_markers_pending") == 0);
 }
 
-static void test_version_1_commits_and_aborts(void **state)
+TEST(test_version_1_commits_and_aborts)
 {
-    (void)state;
     check_outcomes(TRANSACTION_V1);
     assert_int_equal(test_producer_send(&p, "orders", 0), ERR_INVALID_TRANSACTION_STATE);
 }
 
-static void test_version_2_commits_and_aborts(void **state)
+TEST(test_version_2_commits_and_aborts)
 {
-    (void)state;
     check_outcomes(TRANSACTION_V2);
 }
 
 /* The Complete state needs no record of its own while the producer is busy. */
-static void test_busy_producer_needs_two_records_per_transaction(void **state)
+TEST(test_busy_producer_needs_two_records_per_transaction)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
     for (unsigned i = 0; i < 10; i++) {
@@ -145,9 +142,8 @@ static void on_discovered(struct discovery *d)
     ((struct call_outcome *)d->data)->is_done = true;
 }
 
-static void test_first_searches_on_all_nodes_wait_for_the_topic(void **state)
+TEST(test_first_searches_on_all_nodes_wait_for_the_topic)
 {
-    (void)state;
     struct visitor visitors[NODES];
     struct discovery discoveries[NODES];
     struct call_outcome outcomes[NODES] = {0};
@@ -169,9 +165,8 @@ static void test_first_searches_on_all_nodes_wait_for_the_topic(void **state)
     assert_int_equal(test_producer_send(&p, TRANSACTIONS_TOPIC, 0), ERR_INVALID_TOPIC);
 }
 
-static void test_new_producer_aborts_and_fences_the_old_one(void **state)
+TEST(test_new_producer_aborts_and_fences_the_old_one)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     begin(LONG_MS);
     assert_int_equal(test_producer_init(&other, LONG_MS), 0);
@@ -185,9 +180,8 @@ static void test_new_producer_aborts_and_fences_the_old_one(void **state)
     assert_ended("orders", 2, 1);
 }
 
-static void test_operator_aborts_through_the_coordinator_or_by_force(void **state)
+TEST(test_operator_aborts_through_the_coordinator_or_by_force)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     assert_int_equal(test_producer_abort_as_operator(&other), ERR_UNKNOWN_TRANSACTION);
     begin(LONG_MS);
@@ -206,9 +200,8 @@ static void test_operator_aborts_through_the_coordinator_or_by_force(void **stat
 /* ---- failover ---- */
 
 /* The coordinator dies at each moment from the arrival of the commit to the Complete record. */
-static void test_commit_survives_the_death_of_the_coordinator(void **state)
+TEST(test_commit_survives_the_death_of_the_coordinator)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 24; seed++) {
         if (seed > 1)
             local_nodes_close(cluster);
@@ -231,9 +224,8 @@ static void test_commit_survives_the_death_of_the_coordinator(void **state)
     }
 }
 
-static void test_stop_at_any_step_completes_the_pending_calls(void **state)
+TEST(test_stop_at_any_step_completes_the_pending_calls)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 12; seed++) {
         if (seed > 1)
             local_nodes_close(cluster);
@@ -259,9 +251,8 @@ static unsigned stop_only_replica(void)
     return victim;
 }
 
-static void test_decision_waits_for_an_absent_partition_across_restarts(void **state)
+TEST(test_decision_waits_for_an_absent_partition_across_restarts)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V1, NULL);
     add_topic("single", 1);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
@@ -294,9 +285,8 @@ static void on_admin_done(struct admin_req *req, int status)
     *(struct call_outcome *)req->data = (struct call_outcome){.is_done = true, .status = status};
 }
 
-static void test_deleted_topic_needs_no_marker(void **state)
+TEST(test_deleted_topic_needs_no_marker)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     add_topic("single", 1);
     begin(LONG_MS);
@@ -312,9 +302,8 @@ static void test_deleted_topic_needs_no_marker(void **state)
     assert_ended("orders", 1, 0);
 }
 
-static void test_deposed_coordinator_does_not_fence_the_current_producer(void **state)
+TEST(test_deposed_coordinator_does_not_fence_the_current_producer)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V1, NULL);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
     unsigned deposed = test_producer_coordinator(&p);
@@ -328,9 +317,8 @@ static void test_deposed_coordinator_does_not_fence_the_current_producer(void **
 
 /* ---- time ---- */
 
-static void test_timeout_aborts_and_the_producer_recovers(void **state)
+TEST(test_timeout_aborts_and_the_producer_recovers)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V1, NULL);
     assert_int_equal(test_producer_init(&p, 2000), 0);
     assert_int_equal(test_producer_add(&p, "orders", 0), 0);
@@ -347,9 +335,8 @@ static void test_timeout_aborts_and_the_producer_recovers(void **state)
 }
 
 /* Every node restarts within the timeout, so only the wall clock knows the transaction's age. */
-static void test_timeout_is_not_extended_by_restarts(void **state)
+TEST(test_timeout_is_not_extended_by_restarts)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     run_ms(3000); /* The nodes confirm each other's clocks. */
     begin(20000);
@@ -367,9 +354,8 @@ static void test_timeout_is_not_extended_by_restarts(void **state)
     assert_int_equal(current_state(), TRANSACTION_COMPLETE_ABORT);
 }
 
-static void test_timeout_ignores_wrong_wall_clocks_after_failover(void **state)
+TEST(test_timeout_ignores_wrong_wall_clocks_after_failover)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, NULL);
     run_ms(3000);
     begin(10000);
@@ -396,9 +382,8 @@ static void set_low_limits(struct node_config *config)
     config->retention_check_ms = 1000;
 }
 
-static void test_limits_reject_until_capacity_is_free(void **state)
+TEST(test_limits_reject_until_capacity_is_free)
 {
-    (void)state;
     struct test_producer third;
     open_cluster(1, TRANSACTION_V2, set_low_limits);
     add_topic("more", NODES);
@@ -431,9 +416,8 @@ static void set_small_memory(struct node_config *config)
     config->memory_bytes = 256 << 20;
 }
 
-static void test_full_share_of_memory_rejects_only_new_ids(void **state)
+TEST(test_full_share_of_memory_rejects_only_new_ids)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, set_small_memory);
     test_producer_open(&other, cluster, "other", TRANSACTION_V2);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
@@ -448,9 +432,8 @@ static void test_full_share_of_memory_rejects_only_new_ids(void **state)
 }
 
 /* Clients of a new cluster must get no error that is fatal to them. */
-static void test_new_cluster_never_reports_transactions_as_unsupported(void **state)
+TEST(test_new_cluster_never_reports_transactions_as_unsupported)
 {
-    (void)state;
     local_nodes_start_simulated(cluster, 1, NODES);
     int status = ERR_LEADER_NOT_AVAILABLE;
     for (unsigned step = 0; step < 100000 && status == ERR_LEADER_NOT_AVAILABLE; step++) {
@@ -466,38 +449,11 @@ static void use_prime_partition_count(struct node_config *config)
     config->transaction_state_partitions = 31;
 }
 
-static void test_id_maps_to_partition_by_crc32c(void **state)
+TEST(test_id_maps_to_partition_by_crc32c)
 {
-    (void)state;
     open_cluster(1, TRANSACTION_V2, use_prime_partition_count);
     assert_int_equal(test_producer_init(&p, LONG_MS), 0);
     const struct transaction_runtime *runtime = cluster->nodes[0]->service.transaction_runtime;
     assert_int_equal(transaction_runtime_partition(runtime, "123456789")->index, 0xe3069283 % 31);
     assert_int_equal(transaction_runtime_partition(runtime, "a")->index, 0xc1d04330 % 31);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_version_1_commits_and_aborts),
-        TEST(test_version_2_commits_and_aborts),
-        TEST(test_busy_producer_needs_two_records_per_transaction),
-        TEST(test_first_searches_on_all_nodes_wait_for_the_topic),
-        TEST(test_new_producer_aborts_and_fences_the_old_one),
-        TEST(test_operator_aborts_through_the_coordinator_or_by_force),
-        TEST(test_commit_survives_the_death_of_the_coordinator),
-        TEST(test_stop_at_any_step_completes_the_pending_calls),
-        TEST(test_decision_waits_for_an_absent_partition_across_restarts),
-        TEST(test_deleted_topic_needs_no_marker),
-        TEST(test_deposed_coordinator_does_not_fence_the_current_producer),
-        TEST(test_timeout_aborts_and_the_producer_recovers),
-        TEST(test_timeout_is_not_extended_by_restarts),
-        TEST(test_timeout_ignores_wrong_wall_clocks_after_failover),
-        TEST(test_limits_reject_until_capacity_is_free),
-        TEST(test_full_share_of_memory_rejects_only_new_ids),
-        TEST(test_new_cluster_never_reports_transactions_as_unsupported),
-        TEST(test_id_maps_to_partition_by_crc32c),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,16 +7,12 @@
 #include "node/session/login/login_internal.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { PENDING = 1, WAIT_MS = 20000, LIFETIME_MS = 3600000 };
-
-#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
 
 extern const struct login_channel encrypted;
 extern const char *const login_users[];

@@ -41,7 +41,9 @@ static bool logs_in(struct local_nodes *cluster, int (*log_in)(struct attempt *,
     return status == 0;
 }
 
-static void test_imported_password_works_with_scram_after_concurrent_plain_logins(void **state)
+TEST_FIXTURE(set_up_three, local_nodes_tear_down);
+
+TEST(test_imported_password_works_with_scram_after_concurrent_plain_logins)
 {
     static struct attempt crowd[8];
     for (enum password_algorithm algorithm = PASSWORD_MD5; algorithm <= PASSWORD_SHA_512; algorithm++) {
@@ -88,7 +90,7 @@ static int log_in_on(struct local_nodes *cluster, unsigned index, const char *pa
 }
 
 /* The controller stops at each moment from the login's start until after the conversion's commit. */
-static void test_imported_password_survives_leader_change_during_first_login(void **state)
+TEST(test_imported_password_survives_leader_change_during_first_login)
 {
     enum { ROUNDS = 10, ROUND_NS = 100 * 1000 };
     struct local_nodes *cluster = *state;
@@ -136,7 +138,7 @@ static bool guest_is_converted(void *data)
                .mechanism != 0;
 }
 
-static void test_imported_guest_logs_in_only_on_loopback(void **state)
+TEST_WITH(test_imported_guest_logs_in_only_on_loopback, set_up_one, local_nodes_tear_down)
 {
     struct local_nodes *cluster = *state;
     change_user(cluster, "guest", SCRAM_SHA_256, "old");
@@ -149,7 +151,7 @@ static void test_imported_guest_logs_in_only_on_loopback(void **state)
     assert_int_equal(log_in_as_guest(cluster, scram_log_in, true), 0);
 }
 
-static void test_imported_password_fails_once_it_is_replaced(void **state)
+TEST_WITH(test_imported_password_fails_once_it_is_replaced, set_up_one, local_nodes_tear_down)
 {
     import_password(*state, PASSWORD_SHA_256);
     change_user(*state, "imported", SCRAM_SHA_512, "new");
@@ -158,15 +160,4 @@ static void test_imported_password_fails_once_it_is_replaced(void **state)
     import_password(*state, PASSWORD_NONE);
     assert_false(logs_in(*state, plain_log_in, "new"));
     assert_false(logs_in(*state, plain_log_in, "old"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_imported_password_works_with_scram_after_concurrent_plain_logins, set_up_three),
-        TEST(test_imported_password_survives_leader_change_during_first_login, set_up_three),
-        TEST(test_imported_guest_logs_in_only_on_loopback, set_up_one),
-        TEST(test_imported_password_fails_once_it_is_replaced, set_up_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

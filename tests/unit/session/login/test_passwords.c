@@ -3,7 +3,9 @@
 
 /* ---- SCRAM ---- */
 
-static void test_scram_logs_in_with_both_hash_functions(void **state)
+TEST_FIXTURE(set_up_one, local_nodes_tear_down);
+
+TEST(test_scram_logs_in_with_both_hash_functions)
 {
     for (enum scram_mechanism mechanism = SCRAM_SHA_256; mechanism <= SCRAM_SHA_512; mechanism++) {
         struct attempt a;
@@ -17,7 +19,7 @@ static void test_scram_logs_in_with_both_hash_functions(void **state)
     }
 }
 
-static void test_scram_accepts_escapes_extensions_and_own_authorization_id(void **state)
+TEST(test_scram_accepts_escapes_extensions_and_own_authorization_id)
 {
     struct attempt a;
     change_user(*state, "a,b=c", SCRAM_SHA_256, test_password("x"));
@@ -33,7 +35,7 @@ static void test_scram_accepts_escapes_extensions_and_own_authorization_id(void 
     }
 }
 
-static void test_scram_fails_when_binding_differs_from_header(void **state)
+TEST(test_scram_fails_when_binding_differs_from_header)
 {
     struct attempt a;
     attempt_open(&a, *state, &encrypted);
@@ -44,7 +46,7 @@ static void test_scram_fails_when_binding_differs_from_header(void **state)
 }
 
 /* Lesson: the server did not compare the nonce of the final message with the one that it had issued. */
-static void test_scram_accepts_only_its_nonce_and_the_old_librdkafka_form(void **state)
+TEST(test_scram_accepts_only_its_nonce_and_the_old_librdkafka_form)
 {
     static const struct {
         const char *before, *after;
@@ -67,7 +69,7 @@ static void test_scram_accepts_only_its_nonce_and_the_old_librdkafka_form(void *
     }
 }
 
-static void test_scram_fails_when_final_message_is_replayed(void **state)
+TEST(test_scram_fails_when_final_message_is_replayed)
 {
     struct attempt recorded, replay;
     attempt_open(&recorded, *state, &encrypted);
@@ -92,7 +94,7 @@ static struct scram_verifier challenge_for(struct local_nodes *cluster, unsigned
     return a.scram.verifier;
 }
 
-static void test_unknown_user_gets_a_stable_salt_like_a_real_one(void **state)
+TEST_WITH(test_unknown_user_gets_a_stable_salt_like_a_real_one, set_up_three, local_nodes_tear_down)
 {
     const struct scram_verifier real = challenge_for(*state, 0, SCRAM_SHA_256, "alice");
     const struct scram_verifier invented = challenge_for(*state, 0, SCRAM_SHA_256, "bob");
@@ -107,7 +109,7 @@ static void test_unknown_user_gets_a_stable_salt_like_a_real_one(void **state)
 }
 
 /* Lesson: the time of a rejection showed how much of a credential was correct. */
-static void test_failures_take_the_same_time_whatever_the_cause(void **state)
+TEST(test_failures_take_the_same_time_whatever_the_cause)
 {
     static const char *const names[] = {"alice", "nobody"};
     struct attempt a;
@@ -122,7 +124,7 @@ static void test_failures_take_the_same_time_whatever_the_cause(void **state)
         local_nodes_metric(*state, 0, "flotilla_logins_total{method=\"PLAIN\",result=\"failure\"}"), 2);
 }
 
-static void test_login_is_retriable_when_password_changes_during_exchange(void **state)
+TEST(test_login_is_retriable_when_password_changes_during_exchange)
 {
     struct attempt with_old, with_new;
     attempt_open(&with_old, *state, &encrypted);
@@ -136,7 +138,7 @@ static void test_login_is_retriable_when_password_changes_during_exchange(void *
     assert_user_and_close(&with_new, NULL);
 }
 
-static void test_login_is_retriable_when_user_arrives_during_failure_delay(void **state)
+TEST(test_login_is_retriable_when_user_arrives_during_failure_delay)
 {
     struct attempt a;
     attempt_open(&a, *state, &encrypted);
@@ -148,7 +150,7 @@ static void test_login_is_retriable_when_user_arrives_during_failure_delay(void 
     assert_user_and_close(&a, NULL);
 }
 
-static void test_login_fails_when_user_is_deleted_during_exchange(void **state)
+TEST(test_login_fails_when_user_is_deleted_during_exchange)
 {
     struct attempt a;
     attempt_open(&a, *state, &encrypted);
@@ -160,7 +162,7 @@ static void test_login_fails_when_user_is_deleted_during_exchange(void **state)
 
 /* ---- PLAIN ---- */
 
-static void test_plain_logs_in_with_either_verifier_only_over_tls(void **state)
+TEST(test_plain_logs_in_with_either_verifier_only_over_tls)
 {
     struct attempt a;
     change_user(*state, "bob", SCRAM_SHA_512, test_password("bob"));
@@ -175,7 +177,7 @@ static void test_plain_logs_in_with_either_verifier_only_over_tls(void **state)
     assert_user_and_close(&a, NULL);
 }
 
-static void test_plain_checks_one_password_at_a_time_and_survives_closes(void **state)
+TEST(test_plain_checks_one_password_at_a_time_and_survives_closes)
 {
     struct local_nodes *cluster = *state;
     const struct logins *logins = cluster->nodes[0]->service.sessions.logins;
@@ -199,7 +201,7 @@ static void test_plain_checks_one_password_at_a_time_and_survives_closes(void **
     login_close(&a[0].login);
 }
 
-static void test_plain_login_overtakes_a_flood_from_other_addresses(void **state)
+TEST(test_plain_login_overtakes_a_flood_from_other_addresses)
 {
     enum { FLOOD = 40 };
     static struct attempt flood[FLOOD];
@@ -220,24 +222,4 @@ static void test_plain_login_overtakes_a_flood_from_other_addresses(void **state
         login_close(&flood[i].login);
     }
     assert_user_and_close(&a, "alice");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_scram_logs_in_with_both_hash_functions, set_up_one),
-        TEST(test_scram_accepts_escapes_extensions_and_own_authorization_id, set_up_one),
-        TEST(test_scram_fails_when_binding_differs_from_header, set_up_one),
-        TEST(test_scram_accepts_only_its_nonce_and_the_old_librdkafka_form, set_up_one),
-        TEST(test_scram_fails_when_final_message_is_replayed, set_up_one),
-        TEST(test_unknown_user_gets_a_stable_salt_like_a_real_one, set_up_three),
-        TEST(test_failures_take_the_same_time_whatever_the_cause, set_up_one),
-        TEST(test_login_is_retriable_when_password_changes_during_exchange, set_up_one),
-        TEST(test_login_is_retriable_when_user_arrives_during_failure_delay, set_up_one),
-        TEST(test_login_fails_when_user_is_deleted_during_exchange, set_up_one),
-        TEST(test_plain_logs_in_with_either_verifier_only_over_tls, set_up_one),
-        TEST(test_plain_checks_one_password_at_a_time_and_survives_closes, set_up_one),
-        TEST(test_plain_login_overtakes_a_flood_from_other_addresses, set_up_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,9 @@
 
 /* ---- the end of a session ---- */
 
-static void test_session_survives_new_password_but_not_deletion(void **state)
+TEST_FIXTURE(set_up_one, local_nodes_tear_down);
+
+TEST(test_session_survives_new_password_but_not_deletion)
 {
     struct attempt a;
     attempt_open(&a, *state, &encrypted);
@@ -17,7 +19,7 @@ static void test_session_survives_new_password_but_not_deletion(void **state)
 }
 
 /* A node that catches up can apply both changes before it notifies the sessions. */
-static void test_session_ends_when_user_is_deleted_and_created_again(void **state)
+TEST(test_session_ends_when_user_is_deleted_and_created_again)
 {
     struct local_nodes *cluster = *state;
     struct attempt a;
@@ -33,7 +35,7 @@ static void test_session_ends_when_user_is_deleted_and_created_again(void **stat
 
 /* ---- certificates ---- */
 
-static void test_certificate_logs_in_until_it_expires(void **state)
+TEST(test_certificate_logs_in_until_it_expires)
 {
     const struct login_channel channel = with_certificate(*state, "CN=billing", 5000);
     struct attempt a;
@@ -47,7 +49,7 @@ static void test_certificate_logs_in_until_it_expires(void **state)
 }
 
 /* Lesson: a crafted name in a valid certificate matched the rules of another identity. */
-static void test_certificate_with_reserved_name_or_expiry_is_no_login(void **state)
+TEST(test_certificate_with_reserved_name_or_expiry_is_no_login)
 {
     /* No rule can name the fifth and sixth user, so they could not be excluded from the rules for User:*. */
     static const char *const names[] = {"",          "*",     SESSION_ANONYMOUS, "admin\n",
@@ -62,7 +64,7 @@ static void test_certificate_with_reserved_name_or_expiry_is_no_login(void **sta
         local_nodes_metric(*state, 0, "flotilla_logins_total{method=\"certificate\",result=\"failure\"}"), 7);
 }
 
-static void test_sasl_replaces_certificate_only_as_first_step(void **state)
+TEST(test_sasl_replaces_certificate_only_as_first_step)
 {
     const struct login_channel channel = with_certificate(*state, LOCAL_NODES_ADMIN, 60000);
     struct attempt a;
@@ -83,7 +85,8 @@ static void test_sasl_replaces_certificate_only_as_first_step(void **state)
 }
 
 /* The authorizer would deny every request, and clients do not retry a denial. */
-static void test_certificate_must_retry_until_node_is_ready_except_for_super_user(void **state)
+TEST_WITH(test_certificate_must_retry_until_node_is_ready_except_for_super_user, set_up_three,
+          local_nodes_tear_down)
 {
     struct local_nodes *cluster = *state;
     struct attempt a;
@@ -101,7 +104,7 @@ static void test_certificate_must_retry_until_node_is_ready_except_for_super_use
 /* ---- the audit log ---- */
 
 /* Lesson: credentials appeared in diagnostic output. */
-static void test_logs_name_the_cause_but_no_password(void **state)
+TEST(test_logs_name_the_cause_but_no_password)
 {
     struct attempt a;
     char password[64];
@@ -120,18 +123,4 @@ static void test_logs_name_the_cause_but_no_password(void **state)
     assert_non_null(strstr(logs, "\"detail\":\"wrong password\""));
     assert_non_null(strstr(logs, "msg=\"a login failed\""));
     assert_null(strstr(logs, password));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_session_survives_new_password_but_not_deletion, set_up_one),
-        TEST(test_session_ends_when_user_is_deleted_and_created_again, set_up_one),
-        TEST(test_certificate_logs_in_until_it_expires, set_up_one),
-        TEST(test_certificate_with_reserved_name_or_expiry_is_no_login, set_up_one),
-        TEST(test_sasl_replaces_certificate_only_as_first_step, set_up_one),
-        TEST(test_certificate_must_retry_until_node_is_ready_except_for_super_user, set_up_three),
-        TEST(test_logs_name_the_cause_but_no_password, set_up_one),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -44,7 +44,9 @@ static void assert_signature_fails(struct local_nodes *cluster, const struct log
     assert_int_equal(login_admit(&a.login), ERR_LOGIN_REQUIRED);
 }
 
-static void test_signature_logs_in_until_its_key_is_deleted(void **state)
+TEST_FIXTURE(set_up_one, local_nodes_tear_down);
+
+TEST(test_signature_logs_in_until_its_key_is_deleted)
 {
     struct attempt a;
     change_key(*state, SECRET);
@@ -60,7 +62,7 @@ static void test_signature_logs_in_until_its_key_is_deleted(void **state)
     assert_int_equal(login_admit(&a.login), ERR_LOGIN_REQUIRED);
 }
 
-static void test_node_that_lacks_a_new_key_never_rejects_it(void **state)
+TEST_WITH(test_node_that_lacks_a_new_key_never_rejects_it, set_up_three, local_nodes_tear_down)
 {
     struct local_nodes *cluster = *state;
     struct attempt a;
@@ -80,7 +82,7 @@ static void test_node_that_lacks_a_new_key_never_rejects_it(void **state)
     assert_user_and_close(&a, "alice");
 }
 
-static void test_access_key_replaces_certificate_but_placeholder_does_not(void **state)
+TEST(test_access_key_replaces_certificate_but_placeholder_does_not)
 {
     struct attempt a;
     const struct login_channel channel = with_certificate(*state, "CN=billing", 60000);
@@ -107,22 +109,11 @@ static int set_up_permissive(void **state)
     return 0;
 }
 
-static void test_placeholder_is_anonymous_on_a_permissive_node(void **state)
+TEST_WITH(test_placeholder_is_anonymous_on_a_permissive_node, set_up_permissive, local_nodes_tear_down)
 {
     struct attempt a;
     attempt_open(&a, *state, &encrypted);
     assert_int_equal(sign(&a, NULL), 0);
     assert_user_and_close(&a, SESSION_ANONYMOUS);
     assert_signature_fails(*state, &encrypted, SECRET, SIGV4_UNKNOWN_KEY);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_signature_logs_in_until_its_key_is_deleted, set_up_one),
-        TEST(test_node_that_lacks_a_new_key_never_rejects_it, set_up_three),
-        TEST(test_access_key_replaces_certificate_but_placeholder_does_not, set_up_one),
-        TEST(test_placeholder_is_anonymous_on_a_permissive_node, set_up_permissive),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

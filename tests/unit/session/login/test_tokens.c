@@ -38,6 +38,8 @@ static int tear_down_issuer(void **state)
     return local_nodes_tear_down(state);
 }
 
+TEST_FIXTURE(set_up_issuer, tear_down_issuer);
+
 static int bearer_log_in(struct attempt *a, const char *header, const char *subject, int64_t valid_s)
 {
     char claims[256], token[ISSUER_TEXT_SIZE], message[ISSUER_TEXT_SIZE + 64];
@@ -54,7 +56,7 @@ static int bearer_log_in(struct attempt *a, const char *header, const char *subj
     return attempt_step(a, "\1");
 }
 
-static void test_token_limits_the_session_and_is_renewed(void **state)
+TEST(test_token_limits_the_session_and_is_renewed)
 {
     struct attempt a;
     attempt_open(&a, *state, &(struct login_channel){.is_loopback = true});
@@ -66,7 +68,7 @@ static void test_token_limits_the_session_and_is_renewed(void **state)
     assert_int_equal(login_admit(&a.login), ERR_LOGIN_REQUIRED);
 }
 
-static void test_token_fails_after_challenge_when_invalid(void **state)
+TEST(test_token_fails_after_challenge_when_invalid)
 {
     static const struct {
         const char *header, *subject;
@@ -92,7 +94,7 @@ static bool has_ended(void *attempt)
     return ((struct attempt *)attempt)->end_reason != NULL;
 }
 
-static void test_new_token_changes_the_roles(void **state)
+TEST(test_new_token_changes_the_roles)
 {
     struct attempt a, browser;
     struct access_decision cached = {0};
@@ -120,7 +122,7 @@ static void test_new_token_changes_the_roles(void **state)
         strstr(stop_and_read_logs(*state), "\"roles\":\"admin,viewer\",\"deciding_role\":\"admin\""));
 }
 
-static void test_tokens_and_certificates_wait_for_restored_rights(void **state)
+TEST(test_tokens_and_certificates_wait_for_restored_rights)
 {
     struct local_nodes *cluster = *state;
     const struct login_channel certified = with_certificate(cluster, "CN=billing", 60000);
@@ -145,18 +147,4 @@ static void test_tokens_and_certificates_wait_for_restored_rights(void **state)
     cluster_set_role_finding(cluster->nodes[0]->cluster, (struct role_finding){.role = ROLE_SUPERSEDED});
     attempt_open(&a, cluster, &certified);
     assert_user_and_close(&a, "CN=billing");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_tokens_and_certificates_wait_for_restored_rights, set_up_issuer,
-                                        tear_down_issuer),
-        cmocka_unit_test_setup_teardown(test_new_token_changes_the_roles, set_up_issuer, tear_down_issuer),
-        cmocka_unit_test_setup_teardown(test_token_limits_the_session_and_is_renewed, set_up_issuer,
-                                        tear_down_issuer),
-        cmocka_unit_test_setup_teardown(test_token_fails_after_challenge_when_invalid, set_up_issuer,
-                                        tear_down_issuer),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,9 @@ static void count_group(void *data, uint64_t raft_group_id)
     ++*(int *)data;
 }
 
-static void test_journal_state_survives_reopen(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_journal_state_survives_reopen)
 {
     struct fixture *f = *state;
     struct slice snapshot = text_slice("a snapshot");
@@ -56,7 +58,7 @@ static void expect_fetched(struct fixture *f, uint64_t from, uint64_t after_term
     assert_int_equal(g.fetched_after_term, after_term);
 }
 
-static void test_journal_fetched_index_survives_reopen(void **state)
+TEST(test_journal_fetched_index_survives_reopen)
 {
     struct fixture *f = *state;
 
@@ -70,7 +72,7 @@ static void test_journal_fetched_index_survives_reopen(void **state)
 }
 
 /* The snapshot slice from journal_get may be passed to a put. */
-static void test_journal_put_accepts_snapshot_returned_by_journal_get(void **state)
+TEST(test_journal_put_accepts_snapshot_returned_by_journal_get)
 {
     struct fixture *f = *state;
     struct slice snapshot = text_slice("the snapshot");
@@ -83,7 +85,7 @@ static void test_journal_put_accepts_snapshot_returned_by_journal_get(void **sta
     fixture_expect_group(f, 7, 0, 0, 0, false, "the snapshot");
 }
 
-static void test_journal_puts_for_many_groups_share_syncs(void **state)
+TEST(test_journal_puts_for_many_groups_share_syncs)
 {
     struct fixture *f = *state;
     uint64_t last = 0;
@@ -117,7 +119,7 @@ static bool lazy_put_shares_next_flush(struct fixture *f)
     return true;
 }
 
-static void test_lazy_journal_put_triggers_no_immediate_sync(void **state)
+TEST(test_lazy_journal_put_triggers_no_immediate_sync)
 {
     struct fixture *f = *state;
     int attempts = 1;
@@ -130,7 +132,7 @@ static void test_lazy_journal_put_triggers_no_immediate_sync(void **state)
     assert_true(env_clock_ns(f->env) - start_ns >= 500 * MS);
 }
 
-static void test_journal_close_flushes_lazy_puts(void **state)
+TEST(test_journal_close_flushes_lazy_puts)
 {
     struct fixture *f = *state;
 
@@ -153,7 +155,7 @@ static void on_waited(struct journal_wait *wait, int status)
     o->order = ++*o->counter;
 }
 
-static void test_journal_waits_complete_in_sequence_order(void **state)
+TEST(test_journal_waits_complete_in_sequence_order)
 {
     struct fixture *f = *state;
     int counter = 0;
@@ -174,7 +176,7 @@ static void test_journal_waits_complete_in_sequence_order(void **state)
     assert_int_equal(c.order, 3);
 }
 
-static void test_journal_is_compacted_after_it_grows(void **state)
+TEST(test_journal_is_compacted_after_it_grows)
 {
     struct fixture *f = *state;
     uint64_t term = 0;
@@ -215,7 +217,7 @@ static void test_journal_is_compacted_after_it_grows(void **state)
 }
 
 /* The live state alone exceeds the size threshold for a journal's first compaction. */
-static void test_journal_is_compacted_even_with_many_groups(void **state)
+TEST(test_journal_is_compacted_even_with_many_groups)
 {
     struct fixture *f = *state;
     enum { GROUPS = 6000, MOST_BYTES = 8 << 20 };
@@ -228,23 +230,4 @@ static void test_journal_is_compacted_even_with_many_groups(void **state)
         fixture_sync_journal(f, journal_put_hard_state(f->journal, 1, term, 1));
         assert_true(helper_file_size(f->journal_path) < MOST_BYTES);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_journal_state_survives_reopen),
-        TEST(test_journal_fetched_index_survives_reopen),
-        TEST(test_journal_put_accepts_snapshot_returned_by_journal_get),
-        TEST(test_journal_puts_for_many_groups_share_syncs),
-        TEST(test_lazy_journal_put_triggers_no_immediate_sync),
-        TEST(test_journal_close_flushes_lazy_puts),
-        TEST(test_journal_waits_complete_in_sequence_order),
-        TEST(test_journal_is_compacted_after_it_grows),
-        TEST(test_journal_is_compacted_even_with_many_groups),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,12 +53,14 @@ static void tear_tail(struct fixture *f, unsigned copies)
     fixture_expect_group(f, 1, 9, 1, 0, false, "");
 }
 
-static void test_journal_discards_last_frame_torn_at_any_byte(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_journal_discards_last_frame_torn_at_any_byte)
 {
     tear_tail(*state, JOURNAL_COPIES);
 }
 
-static void test_journal_uses_other_copy_when_one_has_torn_tail(void **state)
+TEST(test_journal_uses_other_copy_when_one_has_torn_tail)
 {
     tear_tail(*state, 1);
 }
@@ -74,7 +76,7 @@ static uint64_t read_id(const struct fixture *f)
 }
 
 /* A snapshot holds bytes of clients, who can study the journal of a node of their own. */
-static void test_journal_ignores_frame_forged_inside_torn_snapshot(void **state)
+TEST(test_journal_ignores_frame_forged_inside_torn_snapshot)
 {
     struct fixture *f = *state;
     struct bytes forged = {0};
@@ -119,7 +121,7 @@ static void expect_unsupported(struct fixture *f, uint64_t at, unsigned type, ui
     bytes_close(&frame);
 }
 
-static void test_journal_with_unknown_record_is_rejected_and_kept(void **state)
+TEST(test_journal_with_unknown_record_is_rejected_and_kept)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -219,7 +221,7 @@ static void check_copy_is_restored(struct fixture *f, unsigned copy, unsigned va
     fixture_close_journal(f);
 }
 
-static void test_journal_restores_corrupt_copy_from_intact_one(void **state)
+TEST(test_journal_restores_corrupt_copy_from_intact_one)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -233,7 +235,7 @@ static void test_journal_restores_corrupt_copy_from_intact_one(void **state)
 }
 
 /* A frame is not lost as long as one copy has it. */
-static void test_journal_merges_copies_that_lost_different_frames(void **state)
+TEST(test_journal_merges_copies_that_lost_different_frames)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -249,7 +251,7 @@ static void test_journal_merges_copies_that_lost_different_frames(void **state)
 
 /* The last frame may exist only in the corrupt copy, because the other had no space for it. The journal must
  * still open, but no put becomes durable until there is space. */
-static void test_corrupt_journal_copy_is_restored_once_full_disk_has_space(void **state)
+TEST(test_corrupt_journal_copy_is_restored_once_full_disk_has_space)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -273,7 +275,7 @@ static void test_corrupt_journal_copy_is_restored_once_full_disk_has_space(void 
 }
 
 /* A copy restored from a backup is valid, but its votes are outdated. */
-static void test_journal_does_not_use_stale_copy(void **state)
+TEST(test_journal_does_not_use_stale_copy)
 {
     struct fixture *f = *state;
     unsigned char old[JOURNAL_HEADER_SIZE];
@@ -303,7 +305,7 @@ static void test_journal_does_not_use_stale_copy(void **state)
 
 /* A directory has the name of a journal copy, so the copy cannot be recreated. Only the operator may remove
  * that directory. */
-static void test_journal_fails_to_open_if_copy_is_a_directory(void **state)
+TEST(test_journal_fails_to_open_if_copy_is_a_directory)
 {
     struct fixture *f = *state;
     struct error error;
@@ -327,7 +329,7 @@ static void test_journal_fails_to_open_if_copy_is_a_directory(void **state)
 
 /* ---- corruption of both copies ---- */
 
-static void test_journal_merges_copies_that_are_corrupt_in_different_frames(void **state)
+TEST(test_journal_merges_copies_that_are_corrupt_in_different_frames)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -347,7 +349,7 @@ static void test_journal_merges_copies_that_are_corrupt_in_different_frames(void
     fixture_open_journal(f);
 }
 
-static void test_journal_merges_copies_with_different_unreadable_pages(void **state)
+TEST(test_journal_merges_copies_with_different_unreadable_pages)
 {
     static unsigned char large[3 * 4096];
     struct fixture *f = *state;
@@ -368,7 +370,7 @@ static void test_journal_merges_copies_with_different_unreadable_pages(void **st
     }
 }
 
-static void test_journal_fails_to_open_if_both_copies_are_corrupt(void **state)
+TEST(test_journal_fails_to_open_if_both_copies_are_corrupt)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -394,7 +396,7 @@ static void test_journal_fails_to_open_if_both_copies_are_corrupt(void **state)
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-static void test_journal_loses_no_vote_after_bit_flip_in_page_cache(void **state)
+TEST(test_journal_loses_no_vote_after_bit_flip_in_page_cache)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -411,7 +413,7 @@ static void test_journal_loses_no_vote_after_bit_flip_in_page_cache(void **state
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-static void test_journal_with_invalid_headers_is_rejected(void **state)
+TEST(test_journal_with_invalid_headers_is_rejected)
 {
     struct fixture *f = *state;
     struct error error;
@@ -427,7 +429,7 @@ static void test_journal_with_invalid_headers_is_rejected(void **state)
     f->journal = NULL;
 }
 
-static void test_journal_of_other_node_is_rejected(void **state)
+TEST(test_journal_of_other_node_is_rejected)
 {
     struct fixture *f = *state;
     struct journal_options options = {.env = f->env, .path = f->journal_path, .owner = UINT64_C(2) << 32 | 5};
@@ -444,7 +446,7 @@ static void test_journal_of_other_node_is_rejected(void **state)
     f->journal = NULL;
 }
 
-static void test_journal_restores_copy_with_unreadable_page(void **state)
+TEST(test_journal_restores_copy_with_unreadable_page)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -463,7 +465,7 @@ static void test_journal_restores_copy_with_unreadable_page(void **state)
     }
 }
 
-static void test_journal_does_not_take_unreadable_last_page_for_its_end(void **state)
+TEST(test_journal_does_not_take_unreadable_last_page_for_its_end)
 {
     static unsigned char large[4096];
     struct fixture *f = *state;
@@ -479,31 +481,4 @@ static void test_journal_does_not_take_unreadable_last_page_for_its_end(void **s
         faults_make_unreadable(&f->faults, fixture_journal_copy(f, i), 4096);
     assert_int_equal(fixture_try_journal(f, &error), ERR_CORRUPT);
     assert_non_null(strstr(error.message, "is unreadable at byte 4096"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_journal_discards_last_frame_torn_at_any_byte),
-        TEST(test_journal_uses_other_copy_when_one_has_torn_tail),
-        TEST(test_journal_ignores_frame_forged_inside_torn_snapshot),
-        TEST(test_journal_with_unknown_record_is_rejected_and_kept),
-        TEST(test_journal_restores_corrupt_copy_from_intact_one),
-        TEST(test_journal_merges_copies_that_lost_different_frames),
-        TEST(test_corrupt_journal_copy_is_restored_once_full_disk_has_space),
-        TEST(test_journal_restores_copy_with_unreadable_page),
-        TEST(test_journal_does_not_take_unreadable_last_page_for_its_end),
-        TEST(test_journal_does_not_use_stale_copy),
-        TEST(test_journal_fails_to_open_if_copy_is_a_directory),
-        TEST(test_journal_merges_copies_that_are_corrupt_in_different_frames),
-        TEST(test_journal_merges_copies_with_different_unreadable_pages),
-        TEST(test_journal_fails_to_open_if_both_copies_are_corrupt),
-        TEST(test_journal_loses_no_vote_after_bit_flip_in_page_cache),
-        TEST(test_journal_with_invalid_headers_is_rejected),
-        TEST(test_journal_of_other_node_is_rejected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

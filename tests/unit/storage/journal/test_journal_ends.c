@@ -17,9 +17,11 @@ static void put_end(struct fixture *f, uint64_t term, uint64_t index)
     fixture_sync_journal(f, journal_put_corrupt_with_end(f->journal, 7, term, index));
 }
 
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
 /* The recorded log end never moves backwards. If it is recorded as unknown, it stays unknown until the
  * replica is repaired. */
-static void test_log_end_before_corruption_survives_reopen_and_never_decreases(void **state)
+TEST(test_log_end_before_corruption_survives_reopen_and_never_decreases)
 {
     struct fixture *f = *state;
 
@@ -60,7 +62,7 @@ static void expect_frozen(struct fixture *f, bool is_frozen)
 
 /* While the log is frozen (nothing has been appended since its end was recorded), further data loss does not
  * invalidate the recorded end. */
-static void test_log_end_before_corruption_stays_known_until_next_append(void **state)
+TEST(test_log_end_before_corruption_stays_known_until_next_append)
 {
     struct fixture *f = *state;
 
@@ -89,7 +91,7 @@ static void test_log_end_before_corruption_stays_known_until_next_append(void **
 
 /* The frozen flag protects the recorded log end from being invalidated, so it is not set if that end is
  * unknown. */
-static void test_unknown_log_end_is_never_marked_frozen(void **state)
+TEST(test_unknown_log_end_is_never_marked_frozen)
 {
     struct fixture *f = *state;
 
@@ -125,7 +127,7 @@ static void expect_wiped(struct fixture *f, bool corrupt, bool wiped)
 }
 
 /* Further corruption must not clear the wiped flag. */
-static void test_journal_wiped_flag_persists_until_repair(void **state)
+TEST(test_journal_wiped_flag_persists_until_repair)
 {
     struct fixture *f = *state;
 
@@ -141,18 +143,4 @@ static void test_journal_wiped_flag_persists_until_repair(void **state)
     expect_wiped(f, false, false);
     fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, true));
     expect_wiped(f, true, false);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_log_end_before_corruption_survives_reopen_and_never_decreases),
-        TEST(test_log_end_before_corruption_stays_known_until_next_append),
-        TEST(test_unknown_log_end_is_never_marked_frozen),
-        TEST(test_journal_wiped_flag_persists_until_repair),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

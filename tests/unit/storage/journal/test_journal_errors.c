@@ -27,7 +27,9 @@ static void reopen_journal(struct fixture *f, struct journal_outcome *o)
     assert_int_equal(journal_open(&options, &f->journal, &error), 0);
 }
 
-static void test_journal_waits_for_space_on_full_disk(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_journal_waits_for_space_on_full_disk)
 {
     struct fixture *f = *state;
     struct journal_outcome o = {0};
@@ -53,7 +55,7 @@ static void test_journal_waits_for_space_on_full_disk(void **state)
 }
 
 /* A follower on a full disk needs a journal record before it may discard its log. */
-static void test_journal_has_space_for_more_records_whenever_the_disk_fills(void **state)
+TEST(test_journal_has_space_for_more_records_whenever_the_disk_fills)
 {
     enum { RECORDS_PER_FLUSH = 1000, FLUSHES = 150 }; /* The file grows in several steps, and is compacted. */
     struct fixture *f = *state;
@@ -88,7 +90,7 @@ static uint64_t journal_term(const struct fixture *f, uint64_t raft_group_id)
 
 /* No put is durable until there is space for both copies. Meanwhile, partially written copies must not use up
  * disk space that the partitions need. */
-static void test_journal_waits_for_disk_space_to_recreate_missing_copy(void **state)
+TEST(test_journal_waits_for_disk_space_to_recreate_missing_copy)
 {
     static const char *const copies[] = {"", ".copy"};
     struct fixture *f = *state;
@@ -124,7 +126,7 @@ static void on_waited(struct journal_wait *wait, int status)
     *(int *)wait->data = status;
 }
 
-static void test_journal_sync_failure_is_fatal(void **state)
+TEST(test_journal_sync_failure_is_fatal)
 {
     struct fixture *f = *state;
     struct journal_outcome o = {0};
@@ -149,7 +151,7 @@ static void test_journal_sync_failure_is_fatal(void **state)
 }
 
 /* A put is not durable while only one of the copies has it. */
-static void test_journal_sync_failure_of_one_copy_is_fatal(void **state)
+TEST(test_journal_sync_failure_of_one_copy_is_fatal)
 {
     static const char *const copies[] = {"/journal", "/journal.copy"};
     struct fixture *f = *state;
@@ -178,7 +180,7 @@ static void test_journal_sync_failure_of_one_copy_is_fatal(void **state)
 
 /* If a sync reports ENOSPC (NFS, thin volumes), the kernel may have dropped the dirty pages. The journal must
  * write new files once there is space. */
-static void test_journal_recovers_after_sync_fails_with_enospc(void **state)
+TEST(test_journal_recovers_after_sync_fails_with_enospc)
 {
     static const char *const copies[] = {"/journal", "/journal.copy", NULL};
     struct fixture *f = *state;
@@ -206,7 +208,7 @@ static void test_journal_recovers_after_sync_fails_with_enospc(void **state)
 }
 
 /* A truncation waits for the journal. If the journal fails, the log fails too, but can still be closed. */
-static void test_log_fails_if_journal_fails_during_truncation(void **state)
+TEST(test_log_fails_if_journal_fails_during_truncation)
 {
     struct fixture *f = *state;
 
@@ -223,7 +225,7 @@ static void test_log_fails_if_journal_fails_during_truncation(void **state)
 }
 
 /* A journal on a full disk must not block closing the log. */
-static void test_log_can_close_while_journal_waits_for_disk_space(void **state)
+TEST(test_log_can_close_while_journal_waits_for_disk_space)
 {
     struct fixture *f = *state;
 
@@ -246,7 +248,7 @@ static void note_closed(void *data)
     *(bool *)data = true;
 }
 
-static void test_log_can_close_while_flusher_is_busy_and_disk_is_full(void **state)
+TEST(test_log_can_close_while_flusher_is_busy_and_disk_is_full)
 {
     enum { OTHERS = 2 }; /* This many other logs occupy all the flush slots that new logs may use. */
     struct fixture *f = *state;
@@ -270,7 +272,7 @@ static void test_log_can_close_while_flusher_is_busy_and_disk_is_full(void **sta
 }
 
 /* Closing the log must not cancel the truncation. */
-static void test_log_close_completes_pending_truncation(void **state)
+TEST(test_log_close_completes_pending_truncation)
 {
     struct fixture *f = *state;
 
@@ -283,24 +285,4 @@ static void test_log_close_completes_pending_truncation(void **state)
     fixture_open(f);
     assert_true(f->recovery.clean);
     fixture_check(f);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_journal_waits_for_space_on_full_disk),
-        TEST(test_journal_has_space_for_more_records_whenever_the_disk_fills),
-        TEST(test_journal_waits_for_disk_space_to_recreate_missing_copy),
-        TEST(test_journal_sync_failure_is_fatal),
-        TEST(test_journal_sync_failure_of_one_copy_is_fatal),
-        TEST(test_journal_recovers_after_sync_fails_with_enospc),
-        TEST(test_log_fails_if_journal_fails_during_truncation),
-        TEST(test_log_can_close_while_journal_waits_for_disk_space),
-        TEST(test_log_can_close_while_flusher_is_busy_and_disk_is_full),
-        TEST(test_log_close_completes_pending_truncation),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

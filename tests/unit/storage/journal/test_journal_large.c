@@ -15,7 +15,9 @@ static void close_with_size(struct fixture *f, uint64_t file_bytes, uint64_t mem
     f->faults.memory_bytes = memory_bytes;
 }
 
-static void test_large_journal_that_fits_in_memory_opens(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_large_journal_that_fits_in_memory_opens)
 {
     struct fixture *f = *state;
     struct error error;
@@ -27,7 +29,7 @@ static void test_large_journal_that_fits_in_memory_opens(void **state)
     fixture_expect_group(f, 7, 3, 1, 0, false, "");
 }
 
-static void test_large_journal_that_fits_in_memory_can_be_inspected(void **state)
+TEST(test_large_journal_that_fits_in_memory_can_be_inspected)
 {
     struct fixture *f = *state;
     const struct inspect_callbacks callbacks = {0};
@@ -41,7 +43,7 @@ static void test_large_journal_that_fits_in_memory_can_be_inspected(void **state
     assert_int_equal(summary.journal_records, 1);
 }
 
-static void test_large_journal_that_exceeds_memory_is_rejected_with_advice(void **state)
+TEST(test_large_journal_that_exceeds_memory_is_rejected_with_advice)
 {
     struct fixture *f = *state;
     struct error error;
@@ -91,7 +93,7 @@ static size_t check_frames(const struct fixture *f)
     return end;
 }
 
-static void test_large_journal_flush_is_split_into_several_frames(void **state)
+TEST(test_large_journal_flush_is_split_into_several_frames)
 {
     struct fixture *f = *state;
 
@@ -103,7 +105,7 @@ static void test_large_journal_flush_is_split_into_several_frames(void **state)
         fixture_expect_group(f, id, 3, id, 0, false, "");
 }
 
-static void test_journal_corruption_in_last_compacted_frame_is_detected(void **state)
+TEST(test_journal_corruption_in_last_compacted_frame_is_detected)
 {
     struct fixture *f = *state;
     struct error error;
@@ -117,19 +119,4 @@ static void test_journal_corruption_in_last_compacted_frame_is_detected(void **s
     for (unsigned i = 0; i < JOURNAL_COPIES; i++)
         helper_flip(fixture_journal_copy(f, i), end - 1, 1);
     fixture_open_journal(f);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_large_journal_that_fits_in_memory_opens),
-        TEST(test_large_journal_that_fits_in_memory_can_be_inspected),
-        TEST(test_large_journal_that_exceeds_memory_is_rejected_with_advice),
-        TEST(test_large_journal_flush_is_split_into_several_frames),
-        TEST(test_journal_corruption_in_last_compacted_frame_is_detected),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

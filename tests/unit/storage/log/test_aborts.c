@@ -86,7 +86,9 @@ static bool is_aborted(const struct log *log, int64_t producer_id, int64_t offse
     return producer_id == -1;
 }
 
-static void test_batch_is_aborted_only_between_first_offset_and_marker(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_batch_is_aborted_only_between_first_offset_and_marker)
 {
     struct fixture *f = *state;
 
@@ -102,7 +104,7 @@ static void test_batch_is_aborted_only_between_first_offset_and_marker(void **st
     }
 }
 
-static void test_aborts_follow_random_changes_of_the_log(void **state)
+TEST(test_aborts_follow_random_changes_of_the_log)
 {
     struct fixture *f = *state;
     size_t checked = 0;
@@ -131,7 +133,7 @@ static void test_aborts_follow_random_changes_of_the_log(void **state)
     assert_int_equal(check_range(f, 0, INT64_MAX), 0);
 }
 
-static void test_restart_loads_many_aborts_without_a_scan(void **state)
+TEST(test_restart_loads_many_aborts_without_a_scan)
 {
     struct fixture *f = *state;
 
@@ -144,7 +146,7 @@ static void test_restart_loads_many_aborts_without_a_scan(void **state)
     assert_int_equal(check_aborts(f), 5000);
 }
 
-static void test_corrupt_or_missing_index_is_rebuilt_with_its_aborts(void **state)
+TEST(test_corrupt_or_missing_index_is_rebuilt_with_its_aborts)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX + 32];
@@ -178,7 +180,7 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
     *(bool *)req->data = true;
 }
 
-static void test_abort_disappears_exactly_when_rewrite_removes_its_marker(void **state)
+TEST(test_abort_disappears_exactly_when_rewrite_removes_its_marker)
 {
     struct fixture *f = *state;
     bool done = false;
@@ -200,17 +202,4 @@ static void test_abort_disappears_exactly_when_rewrite_removes_its_marker(void *
             assert_int_equal(is_aborted(f->log, id, 2 * id), id % 2 == 1 || 2 * id + 1 >= sealed);
         fixture_reopen(f, true);
     }
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-    const struct CMUnitTest tests[] = {
-        TEST(test_batch_is_aborted_only_between_first_offset_and_marker),
-        TEST(test_aborts_follow_random_changes_of_the_log),
-        TEST(test_abort_disappears_exactly_when_rewrite_removes_its_marker),
-        TEST(test_restart_loads_many_aborts_without_a_scan),
-        TEST(test_corrupt_or_missing_index_is_rebuilt_with_its_aborts),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,7 +25,9 @@ static void expect_permanent_failure(struct fixture *f, int expected)
     assert_int_equal(f->failures, 1);
 }
 
-static void test_log_write_failure_is_permanent(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_log_write_failure_is_permanent)
 {
     struct fixture *f = *state;
 
@@ -34,7 +36,7 @@ static void test_log_write_failure_is_permanent(void **state)
     expect_permanent_failure(f, ERR_IO);
 }
 
-static void test_log_read_failure_is_permanent(void **state)
+TEST(test_log_read_failure_is_permanent)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -47,7 +49,7 @@ static void test_log_read_failure_is_permanent(void **state)
     assert_int_equal(log_writable(f->log), ERR_IO);
 }
 
-static void test_failed_log_closes_and_keeps_synced_entries(void **state)
+TEST(test_failed_log_closes_and_keeps_synced_entries)
 {
     struct fixture *f = *state;
 
@@ -61,7 +63,7 @@ static void test_failed_log_closes_and_keeps_synced_entries(void **state)
     fixture_expect_unsynced_end(f, durable);
 }
 
-static void test_log_sync_failure_is_permanent(void **state)
+TEST(test_log_sync_failure_is_permanent)
 {
     struct fixture *f = *state;
 
@@ -71,7 +73,7 @@ static void test_log_sync_failure_is_permanent(void **state)
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-static void test_log_sync_failure_during_truncation_is_permanent_and_counted(void **state)
+TEST(test_log_sync_failure_during_truncation_is_permanent_and_counted)
 {
     struct fixture *f = *state;
 
@@ -101,14 +103,14 @@ static void expect_failed_sync_at_second_segment(struct fixture *f, _Atomic int 
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-static void test_failed_sync_of_sealed_segment_is_counted(void **state)
+TEST(test_failed_sync_of_sealed_segment_is_counted)
 {
     struct fixture *f = *state;
 
     expect_failed_sync_at_second_segment(f, &f->faults.sync_error);
 }
 
-static void test_failed_sync_of_log_directory_is_counted(void **state)
+TEST(test_failed_sync_of_log_directory_is_counted)
 {
     struct fixture *f = *state;
 
@@ -116,7 +118,7 @@ static void test_failed_sync_of_log_directory_is_counted(void **state)
 }
 
 /* If the directory cannot be opened, no sync is attempted, so the error is transient. */
-static void test_directory_sync_is_retried_when_out_of_file_descriptors(void **state)
+TEST(test_directory_sync_is_retried_when_out_of_file_descriptors)
 {
     struct fixture *f = *state;
 
@@ -131,7 +133,7 @@ static void test_directory_sync_is_retried_when_out_of_file_descriptors(void **s
 
 /* fdatasync may report ENOSPC after it has dropped the pages, so it must not be retried. Reopening the log is
  * safe, because recovery rewrites the unsynced data. */
-static void test_log_stays_failed_until_reopened_if_sync_reports_enospc(void **state)
+TEST(test_log_stays_failed_until_reopened_if_sync_reports_enospc)
 {
     struct fixture *f = *state;
 
@@ -166,7 +168,7 @@ static void open_first(struct fixture *f)
 }
 
 /* The directory entries of a log's first files are synced after their data. */
-static void test_new_log_syncs_data_before_directory(void **state)
+TEST(test_new_log_syncs_data_before_directory)
 {
     struct fixture *f = *state;
 
@@ -179,7 +181,7 @@ static void test_new_log_syncs_data_before_directory(void **state)
 }
 
 /* No entry is durable until the directory is synced. */
-static void test_new_log_acknowledges_nothing_if_directory_sync_fails(void **state)
+TEST(test_new_log_acknowledges_nothing_if_directory_sync_fails)
 {
     struct fixture *f = *state;
 
@@ -195,7 +197,7 @@ static void test_new_log_acknowledges_nothing_if_directory_sync_fails(void **sta
 
 /* A log that failed before it synced the parent of its new directory leaves that sync to the next recovery.
  */
-static void test_reopened_log_without_durable_entries_syncs_parent_directory(void **state)
+TEST(test_reopened_log_without_durable_entries_syncs_parent_directory)
 {
     struct fixture *f = *state;
 
@@ -206,7 +208,7 @@ static void test_reopened_log_without_durable_entries_syncs_parent_directory(voi
 }
 
 /* A temporarily full disk must not cause the directory sync to be skipped. */
-static void test_new_log_syncs_directory_when_space_returns(void **state)
+TEST(test_new_log_syncs_directory_when_space_returns)
 {
     struct fixture *f = *state;
 
@@ -224,7 +226,7 @@ static void test_new_log_syncs_directory_when_space_returns(void **state)
 }
 
 /* A temporary lack of descriptors must neither skip the directory sync nor acknowledge the entry early. */
-static void test_new_log_syncs_directory_when_descriptors_return(void **state)
+TEST(test_new_log_syncs_directory_when_descriptors_return)
 {
     struct fixture *f = *state;
 
@@ -243,28 +245,4 @@ static void test_new_log_syncs_directory_when_descriptors_return(void **state)
     assert_int_equal(f->faults.dir_syncs, 1);
     assert_int_equal(f->failures, 0);
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 0);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_log_write_failure_is_permanent),
-        TEST(test_log_read_failure_is_permanent),
-        TEST(test_failed_log_closes_and_keeps_synced_entries),
-        TEST(test_log_sync_failure_is_permanent),
-        TEST(test_log_sync_failure_during_truncation_is_permanent_and_counted),
-        TEST(test_failed_sync_of_sealed_segment_is_counted),
-        TEST(test_failed_sync_of_log_directory_is_counted),
-        TEST(test_directory_sync_is_retried_when_out_of_file_descriptors),
-        TEST(test_log_stays_failed_until_reopened_if_sync_reports_enospc),
-        TEST(test_new_log_syncs_data_before_directory),
-        TEST(test_new_log_acknowledges_nothing_if_directory_sync_fails),
-        TEST(test_reopened_log_without_durable_entries_syncs_parent_directory),
-        TEST(test_new_log_syncs_directory_when_space_returns),
-        TEST(test_new_log_syncs_directory_when_descriptors_return),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

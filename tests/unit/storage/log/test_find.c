@@ -82,7 +82,9 @@ static void check_finds(struct fixture *f)
     }
 }
 
-static void test_timestamp_lookup_matches_model(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_timestamp_lookup_matches_model)
 {
     struct fixture *f = *state;
 
@@ -100,7 +102,7 @@ static void test_timestamp_lookup_matches_model(void **state)
     }
 }
 
-static void test_timestamp_lookup_finds_nothing_in_empty_log(void **state)
+TEST(test_timestamp_lookup_finds_nothing_in_empty_log)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -151,7 +153,7 @@ static void only_batch(struct fixture *f, struct slice batch)
 }
 
 /* The search must find the exact record within a batch, with every codec. */
-static void test_timestamp_lookup_finds_exact_record_inside_batch(void **state)
+TEST(test_timestamp_lookup_finds_exact_record_inside_batch)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -173,7 +175,7 @@ static void test_timestamp_lookup_finds_exact_record_inside_batch(void **state)
     }
 }
 
-static void test_timestamp_lookup_returns_start_of_undecodable_batch(void **state)
+TEST(test_timestamp_lookup_returns_start_of_undecodable_batch)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -192,7 +194,7 @@ static void test_timestamp_lookup_returns_start_of_undecodable_batch(void **stat
     assert_int_equal(find(f, -3, 100, &timestamp_ms), 70);
 }
 
-static void test_max_timestamp_lookup_ignores_deleted_records(void **state)
+TEST(test_max_timestamp_lookup_ignores_deleted_records)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -203,7 +205,7 @@ static void test_max_timestamp_lookup_ignores_deleted_records(void **state)
     assert_int_equal(timestamp_ms, 4400);
 }
 
-static void test_max_timestamp_lookup_after_deletion_reads_little(void **state)
+TEST(test_max_timestamp_lookup_after_deletion_reads_little)
 {
     enum { BATCHES = 2000, BATCH_BYTES = 2000 };
     static const struct {
@@ -236,7 +238,7 @@ static void count_close(void *data)
 
 /* Closing the log cancels the lookup. In the same loop iteration, another log has already submitted work to
  * the flusher. */
-static void test_closing_log_cancels_timestamp_lookup_on_full_disk(void **state)
+TEST(test_closing_log_cancels_timestamp_lookup_on_full_disk)
 {
     struct fixture *f = *state;
     struct find_wait w = {0};
@@ -260,21 +262,4 @@ static void test_closing_log_cancels_timestamp_lookup_on_full_disk(void **state)
     fixture_open(f);
     assert_int_equal(w.status, ERR_CANCELED);
     assert_int_equal(closed, 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_timestamp_lookup_matches_model),
-        TEST(test_timestamp_lookup_finds_nothing_in_empty_log),
-        TEST(test_timestamp_lookup_finds_exact_record_inside_batch),
-        TEST(test_max_timestamp_lookup_ignores_deleted_records),
-        TEST(test_max_timestamp_lookup_after_deletion_reads_little),
-        TEST(test_closing_log_cancels_timestamp_lookup_on_full_disk),
-        TEST(test_timestamp_lookup_returns_start_of_undecodable_batch),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,9 @@
 #include "node/storage/log/flusher.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { PARALLEL = 4, MAX_CONCURRENCY = 12, NEW_CLIENTS = 200, ITERATION_NS = 1000 };
 
@@ -52,9 +49,8 @@ static unsigned new_clients_started(void)
     return n;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     sim = sim_create(1);
     flusher = flusher_create(sim_host_env(sim_host_create(sim, "a")), PARALLEL);
     old = (struct client){.started = 0};
@@ -71,9 +67,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     while (running > 0)
         finish_one();
     flusher_destroy(flusher);
@@ -81,9 +76,10 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_first_flushes_use_at_most_half_of_flush_slots(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_first_flushes_use_at_most_half_of_flush_slots)
 {
-    (void)state;
     assert_int_equal(new_clients_started(), MAX_CONCURRENCY / 2);
     submit(&old);
     run_loop();
@@ -91,9 +87,8 @@ static void test_first_flushes_use_at_most_half_of_flush_slots(void **state)
     assert_int_equal(old.started, 2);
 }
 
-static void test_flusher_starts_each_queued_log_once(void **state)
+TEST(test_flusher_starts_each_queued_log_once)
 {
-    (void)state;
     while (running > 0) {
         assert_true(running <= MAX_CONCURRENCY / 2);
         finish_one();
@@ -101,9 +96,8 @@ static void test_flusher_starts_each_queued_log_once(void **state)
     assert_int_equal(new_clients_started(), NEW_CLIENTS);
 }
 
-static void test_log_gets_normal_priority_after_its_first_flush(void **state)
+TEST(test_log_gets_normal_priority_after_its_first_flush)
 {
-    (void)state;
     assert_int_equal(fresh[0].started, 1);
     submit(&fresh[0]);
     run_loop();
@@ -111,10 +105,9 @@ static void test_log_gets_normal_priority_after_its_first_flush(void **state)
 }
 
 /* A new log's first flush must run even when the flusher is saturated. */
-static void test_saturated_flusher_does_not_starve_new_logs(void **state)
+TEST(test_saturated_flusher_does_not_starve_new_logs)
 {
     static struct client busy[2 * MAX_CONCURRENCY];
-    (void)state;
     while (running > 0)
         finish_one();
     for (unsigned i = 0; i < 2 * MAX_CONCURRENCY; i++) {
@@ -149,27 +142,12 @@ static unsigned running_of(unsigned submitted)
     return running;
 }
 
-static void test_flusher_raises_concurrency_only_for_long_backlog(void **state)
+TEST(test_flusher_raises_concurrency_only_for_long_backlog)
 {
-    (void)state;
     assert_int_equal(running_of(12), PARALLEL);
     assert_in_range(running_of(60), PARALLEL + 1, MAX_CONCURRENCY - 1);
     assert_int_equal(running_of(NEW_CLIENTS), MAX_CONCURRENCY);
     for (unsigned i = 0; i < NEW_CLIENTS; i++)
         flusher_withdraw(flusher, &fresh[i].base);
     assert_int_equal(running_of(12), PARALLEL);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_first_flushes_use_at_most_half_of_flush_slots),
-        TEST(test_flusher_starts_each_queued_log_once),
-        TEST(test_log_gets_normal_priority_after_its_first_flush),
-        TEST(test_saturated_flusher_does_not_starve_new_logs),
-        TEST(test_flusher_raises_concurrency_only_for_long_backlog),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

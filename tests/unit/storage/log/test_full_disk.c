@@ -3,7 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-static void test_log_waits_on_full_disk_and_recovers(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_log_waits_on_full_disk_and_recovers)
 {
     struct fixture *f = *state;
 
@@ -36,7 +38,7 @@ static int64_t zero_clock(void *data)
 }
 
 /* Log lines must identify the partition by its user-visible name. */
-static void test_disk_full_message_names_the_partition(void **state)
+TEST(test_disk_full_message_names_the_partition)
 {
     struct fixture *f = *state;
     char text[1024] = "";
@@ -61,7 +63,7 @@ static void test_disk_full_message_names_the_partition(void **state)
 }
 
 /* The index header of a log's first segment can be reconstructed, so failing to write it is harmless. */
-static void test_log_can_open_on_full_disk(void **state)
+TEST(test_log_can_open_on_full_disk)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -80,7 +82,7 @@ static void test_log_can_open_on_full_disk(void **state)
     fixture_check(f);
 }
 
-static void test_log_recovers_after_write_fails_with_enospc(void **state)
+TEST(test_log_recovers_after_write_fails_with_enospc)
 {
     struct fixture *f = *state;
 
@@ -96,7 +98,7 @@ static void test_log_recovers_after_write_fails_with_enospc(void **state)
 
 /* The full disk blocks either a write to the last segment or the creation of that segment. The test covers
  * both cases. */
-static void test_log_can_delete_old_segments_on_full_disk(void **state)
+TEST(test_log_can_delete_old_segments_on_full_disk)
 {
     struct fixture *f = *state;
 
@@ -125,7 +127,7 @@ static void test_log_can_delete_old_segments_on_full_disk(void **state)
     }
 }
 
-static void test_log_recovers_after_running_out_of_file_descriptors(void **state)
+TEST(test_log_recovers_after_running_out_of_file_descriptors)
 {
     struct fixture *f = *state;
 
@@ -140,7 +142,7 @@ static void test_log_recovers_after_running_out_of_file_descriptors(void **state
     fixture_check(f);
 }
 
-static void test_log_can_close_on_full_disk(void **state)
+TEST(test_log_can_close_on_full_disk)
 {
     struct fixture *f = *state;
 
@@ -154,21 +156,4 @@ static void test_log_can_close_on_full_disk(void **state)
     assert_int_equal(f->appended, 40);
     f->faults.write_error = 0;
     fixture_expect_unsynced_end(f, durable);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_log_waits_on_full_disk_and_recovers),
-        TEST(test_disk_full_message_names_the_partition),
-        TEST(test_log_can_open_on_full_disk),
-        TEST(test_log_recovers_after_write_fails_with_enospc),
-        TEST(test_log_can_delete_old_segments_on_full_disk),
-        TEST(test_log_recovers_after_running_out_of_file_descriptors),
-        TEST(test_log_can_close_on_full_disk),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

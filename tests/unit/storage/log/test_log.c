@@ -2,7 +2,9 @@
 #include "node/env/limit_usage.h"
 #include "tests/unit/storage/helper_log.h"
 
-static void test_new_log_is_empty(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_new_log_is_empty)
 {
     struct fixture *f = *state;
 
@@ -39,17 +41,17 @@ static void random_entries_survive(void **state, bool clean)
     assert_true(fixture_count_files(f, ".log") > 2);
 }
 
-static void test_log_entries_survive_clean_restart(void **state)
+TEST(test_log_entries_survive_clean_restart)
 {
     random_entries_survive(state, true);
 }
 
-static void test_log_entries_survive_unclean_restart(void **state)
+TEST(test_log_entries_survive_unclean_restart)
 {
     random_entries_survive(state, false);
 }
 
-static void test_log_entries_survive_kill_9(void **state)
+TEST(test_log_entries_survive_kill_9)
 {
     struct fixture *f = *state;
 
@@ -64,7 +66,7 @@ static void test_log_entries_survive_kill_9(void **state)
     }
 }
 
-static void test_log_load_includes_entries_in_flight(void **state)
+TEST(test_log_load_includes_entries_in_flight)
 {
     struct fixture *f = *state;
 
@@ -76,7 +78,7 @@ static void test_log_load_includes_entries_in_flight(void **state)
     fixture_check_load(f);
 }
 
-static void test_log_scans_no_segment_after_clean_restart(void **state)
+TEST(test_log_scans_no_segment_after_clean_restart)
 {
     struct fixture *f = *state;
 
@@ -99,7 +101,7 @@ static void test_log_scans_no_segment_after_clean_restart(void **state)
     fixture_check(f);
 }
 
-static void test_log_append_callbacks_run_in_order(void **state)
+TEST(test_log_append_callbacks_run_in_order)
 {
     struct fixture *f = *state;
     uint64_t last = 0;
@@ -120,7 +122,7 @@ static void test_log_append_callbacks_run_in_order(void **state)
 }
 
 /* Entries from a peer cannot be trusted. */
-static void test_log_continuity_check_stops_at_first_invalid_entry(void **state)
+TEST(test_log_continuity_check_stops_at_first_invalid_entry)
 {
     struct fixture *f = *state;
     fixture_open(f);
@@ -153,7 +155,7 @@ static void test_log_continuity_check_stops_at_first_invalid_entry(void **state)
     slice_unref(&gap);
 }
 
-static void test_log_matches_model_when_truncated_during_appends(void **state)
+TEST(test_log_matches_model_when_truncated_during_appends)
 {
     struct fixture *f = *state;
 
@@ -185,7 +187,7 @@ static void test_log_matches_model_when_truncated_during_appends(void **state)
     assert_int_equal(f->failures, 0);
 }
 
-static void test_log_truncation_at_first_index_removes_all_entries(void **state)
+TEST(test_log_truncation_at_first_index_removes_all_entries)
 {
     struct fixture *f = *state;
 
@@ -203,7 +205,7 @@ static void test_log_truncation_at_first_index_removes_all_entries(void **state)
 
 /* The old suffix must be removed from the file before the new one is written, or it could reappear after a
  * crash. */
-static void test_truncated_log_suffix_is_removed_from_file(void **state)
+TEST(test_truncated_log_suffix_is_removed_from_file)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -221,7 +223,7 @@ static void test_truncated_log_suffix_is_removed_from_file(void **state)
     fixture_check(f);
 }
 
-static void test_log_reset_restarts_at_given_position(void **state)
+TEST(test_log_reset_restarts_at_given_position)
 {
     struct fixture *f = *state;
 
@@ -252,7 +254,7 @@ static void test_log_reset_restarts_at_given_position(void **state)
     assert_false(f->recovery.corrupt);
 }
 
-static void test_log_segment_rolls_at_size_limit(void **state)
+TEST(test_log_segment_rolls_at_size_limit)
 {
     struct fixture *f = *state;
 
@@ -274,7 +276,7 @@ static void test_log_segment_rolls_at_size_limit(void **state)
     fixture_check(f);
 }
 
-static void test_log_segment_rolls_at_age_limit(void **state)
+TEST(test_log_segment_rolls_at_age_limit)
 {
     struct fixture *f = *state;
     uint64_t start_ms;
@@ -291,7 +293,7 @@ static void test_log_segment_rolls_at_age_limit(void **state)
     fixture_check(f);
 }
 
-static void test_log_with_one_entry_uses_little_disk_space(void **state)
+TEST(test_log_with_one_entry_uses_little_disk_space)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -306,7 +308,7 @@ static void test_log_with_one_entry_uses_little_disk_space(void **state)
     assert_in_range(helper_file_size(path), 1, 1024);
 }
 
-static void test_log_prefix_truncation_deletes_only_entire_segments(void **state)
+TEST(test_log_prefix_truncation_deletes_only_entire_segments)
 {
     struct fixture *f = *state;
 
@@ -336,7 +338,7 @@ static void test_log_prefix_truncation_deletes_only_entire_segments(void **state
 }
 
 /* Compaction leaves segments that span offsets but have no timestamp. */
-static void test_log_retention_keeps_segment_without_age_until_its_successor_expires(void **state)
+TEST(test_log_retention_keeps_segment_without_age_until_its_successor_expires)
 {
     struct fixture *f = *state;
 
@@ -351,7 +353,7 @@ static void test_log_retention_keeps_segment_without_age_until_its_successor_exp
     assert_in_range(log_retention_offset(f->log, 40000, 1000, 60), 10, 20);
 }
 
-static void test_log_retention_applies_size_and_time_limits(void **state)
+TEST(test_log_retention_applies_size_and_time_limits)
 {
     struct fixture *f = *state;
 
@@ -387,7 +389,7 @@ static void test_log_retention_applies_size_and_time_limits(void **state)
     fixture_check(f);
 }
 
-static void test_log_read_respects_offset_limits(void **state)
+TEST(test_log_read_respects_offset_limits)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -422,7 +424,7 @@ static void test_log_read_respects_offset_limits(void **state)
     }
 }
 
-static void test_log_read_of_recent_entries_uses_tail_cache(void **state)
+TEST(test_log_read_of_recent_entries_uses_tail_cache)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -448,7 +450,7 @@ static void test_log_read_of_recent_entries_uses_tail_cache(void **state)
     assert_int_equal(f->faults.reads, 0);
 }
 
-static void test_log_shrinks_tail_cache_when_idle(void **state)
+TEST(test_log_shrinks_tail_cache_when_idle)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -473,7 +475,7 @@ static void on_cached_read(struct log_read_req *req, int status)
     req->data = req;
 }
 
-static void test_cache_only_read_returns_nothing_on_page_cache_miss(void **state)
+TEST(test_cache_only_read_returns_nothing_on_page_cache_miss)
 {
     struct fixture *f = *state;
     fixture_open_filled(f, 20, 1, 10000);
@@ -496,7 +498,7 @@ static void on_canceled(struct log_read_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_log_close_cancels_reads_and_completes_appends(void **state)
+TEST(test_log_close_cancels_reads_and_completes_appends)
 {
     struct fixture *f = *state;
     int outcome = 1;
@@ -525,7 +527,7 @@ static void on_counted(struct log_read_req *req, int status)
     helper_read_close(req);
 }
 
-static void test_log_reads_beyond_their_memory_do_not_delay_another_owner(void **state)
+TEST(test_log_reads_beyond_their_memory_do_not_delay_another_owner)
 {
     enum { READS = 200 };
     struct fixture *f = *state;
@@ -545,7 +547,7 @@ static void test_log_reads_beyond_their_memory_do_not_delay_another_owner(void *
 }
 
 /* All appends of one flush share one pwritev and one sync. */
-static void test_log_flush_uses_one_write_and_one_sync(void **state)
+TEST(test_log_flush_uses_one_write_and_one_sync)
 {
     struct fixture *f = *state;
 
@@ -562,7 +564,7 @@ static void test_log_flush_uses_one_write_and_one_sync(void **state)
 
 /* Writing beyond a file's written range also updates the file's metadata, which is slow. The log therefore
  * writes zeros ahead, and most small appends overwrite them. */
-static void test_log_small_appends_rarely_extend_written_range(void **state)
+TEST(test_log_small_appends_rarely_extend_written_range)
 {
     struct fixture *f = *state;
 
@@ -587,40 +589,4 @@ static void test_log_small_appends_rarely_extend_written_range(void **state)
     fixture_crash(f);
     fixture_open(f);
     fixture_check(f);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_new_log_is_empty),
-        TEST(test_log_entries_survive_clean_restart),
-        TEST(test_log_entries_survive_unclean_restart),
-        TEST(test_log_entries_survive_kill_9),
-        TEST(test_log_load_includes_entries_in_flight),
-        TEST(test_log_scans_no_segment_after_clean_restart),
-        TEST(test_log_append_callbacks_run_in_order),
-        TEST(test_log_continuity_check_stops_at_first_invalid_entry),
-        TEST(test_log_matches_model_when_truncated_during_appends),
-        TEST(test_log_truncation_at_first_index_removes_all_entries),
-        TEST(test_truncated_log_suffix_is_removed_from_file),
-        TEST(test_log_reset_restarts_at_given_position),
-        TEST(test_log_segment_rolls_at_size_limit),
-        TEST(test_log_segment_rolls_at_age_limit),
-        TEST(test_log_with_one_entry_uses_little_disk_space),
-        TEST(test_log_prefix_truncation_deletes_only_entire_segments),
-        TEST(test_log_retention_keeps_segment_without_age_until_its_successor_expires),
-        TEST(test_log_retention_applies_size_and_time_limits),
-        TEST(test_log_read_respects_offset_limits),
-        TEST(test_log_read_of_recent_entries_uses_tail_cache),
-        TEST(test_log_shrinks_tail_cache_when_idle),
-        TEST(test_cache_only_read_returns_nothing_on_page_cache_miss),
-        TEST(test_log_close_cancels_reads_and_completes_appends),
-        TEST(test_log_reads_beyond_their_memory_do_not_delay_another_owner),
-        TEST(test_log_flush_uses_one_write_and_one_sync),
-        TEST(test_log_small_appends_rarely_extend_written_range),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,11 +2,9 @@
 #include "proto/batch.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The load is 100 KB/s. The log may cache 1 MiB, and writes behind in steps of about 280 KiB. */
 enum { BATCH_BYTES = 2000, BATCHES_PER_S = 50, SECONDS = 9, KIB = 1024 };
@@ -66,7 +64,9 @@ static uint64_t run_load(struct wal_test *t, unsigned poll_batches)
     return peak_bytes;
 }
 
-static void test_log_without_readers_caches_only_unwritten_and_new_entries(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_log_without_readers_caches_only_unwritten_and_new_entries)
 {
     struct wal_test *t = *state;
 
@@ -75,17 +75,17 @@ static void test_log_without_readers_caches_only_unwritten_and_new_entries(void 
     assert_in_range(stats->write_ns.count - stats->flushes, 1, 3); /* The writes behind. */
 }
 
-static void test_tailing_consumer_reads_from_a_small_cache(void **state)
+TEST(test_tailing_consumer_reads_from_a_small_cache)
 {
     assert_in_range(run_load(*state, 1), 200 * KIB, 400 * KIB);
 }
 
-static void test_consumer_that_polls_every_four_seconds_reads_from_the_cache(void **state)
+TEST(test_consumer_that_polls_every_four_seconds_reads_from_the_cache)
 {
     (void)run_load(*state, 4 * BATCHES_PER_S);
 }
 
-static void test_unused_log_frees_its_cache_after_the_checkpoint(void **state)
+TEST(test_unused_log_frees_its_cache_after_the_checkpoint)
 {
     struct wal_test *t = *state;
 
@@ -97,15 +97,4 @@ static void test_unused_log_frees_its_cache_after_the_checkpoint(void **state)
     append_batch(t);
     sim_run_for(t->sim, NS_PER_S);
     read_cached(t->logs[0].log, &offset);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_log_without_readers_caches_only_unwritten_and_new_entries),
-        WAL_TEST(test_tailing_consumer_reads_from_a_small_cache),
-        WAL_TEST(test_consumer_that_polls_every_four_seconds_reads_from_the_cache),
-        WAL_TEST(test_unused_log_frees_its_cache_after_the_checkpoint),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

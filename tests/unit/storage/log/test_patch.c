@@ -52,6 +52,8 @@ static int set_up(void **state)
     return 0;
 }
 
+TEST_FIXTURE(set_up, fixture_destroy);
+
 static int offer_entry(struct fixture *f, uint64_t index)
 {
     const struct slice batch = f->model.entries[index - 1].entry.bytes;
@@ -75,7 +77,7 @@ static int64_t read_from(struct fixture *f, int64_t offset)
     return status != 0 ? status : req.next_offset;
 }
 
-static void test_patch_takes_only_the_batch_of_the_hole(void **state)
+TEST(test_patch_takes_only_the_batch_of_the_hole)
 {
     struct fixture *f = *state;
     const struct log_hole hole = log_patch_needs(f->log);
@@ -89,7 +91,7 @@ static void test_patch_takes_only_the_batch_of_the_hole(void **state)
     fixture_check(f);
 }
 
-static void test_hole_affects_no_other_read_or_append(void **state)
+TEST(test_hole_affects_no_other_read_or_append)
 {
     struct fixture *f = *state;
 
@@ -118,22 +120,22 @@ static void replace_with_gap(struct fixture *f, struct batch_gap offered)
         assert_true(read_from(f, offset) > offset);
 }
 
-static void test_gap_replaces_the_hole_when_the_log_closes(void **state)
+TEST(test_gap_replaces_the_hole_when_the_log_closes)
 {
     replace_with_gap(*state, (struct batch_gap){2, BAD_INDEX + 9, 1, 0, BAD_OFFSET + 9});
 }
 
-static void test_gap_of_another_term_gets_that_of_the_hole(void **state)
+TEST(test_gap_of_another_term_gets_that_of_the_hole)
 {
     replace_with_gap(*state, (struct batch_gap){2, BAD_INDEX + 9, 2, 0, BAD_OFFSET + 9});
 }
 
-static void test_gap_with_too_low_an_offset_gets_that_of_the_hole(void **state)
+TEST(test_gap_with_too_low_an_offset_gets_that_of_the_hole)
 {
     replace_with_gap(*state, (struct batch_gap){BAD_INDEX, BAD_INDEX + 1, 1, 0, BAD_OFFSET + 1});
 }
 
-static void test_hole_stays_if_the_disk_is_full(void **state)
+TEST(test_hole_stays_if_the_disk_is_full)
 {
     struct fixture *f = *state;
 
@@ -144,7 +146,7 @@ static void test_hole_stays_if_the_disk_is_full(void **state)
     assert_int_equal(log_writable(f->log), 0);
 }
 
-static void test_patch_of_part_of_an_unreadable_page_is_written(void **state)
+TEST(test_patch_of_part_of_an_unreadable_page_is_written)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -159,7 +161,7 @@ static void test_patch_of_part_of_an_unreadable_page_is_written(void **state)
     assert_int_equal(read_from(f, BAD_OFFSET - 1), ERR_CORRUPT);
 }
 
-static void test_patch_of_truncated_range_is_not_written(void **state)
+TEST(test_patch_of_truncated_range_is_not_written)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -172,7 +174,7 @@ static void test_patch_of_truncated_range_is_not_written(void **state)
     assert_int_equal(helper_file_size(path), log_size_bytes(f->log));
 }
 
-static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
+TEST(test_no_flush_follows_the_failed_sync_of_a_patch)
 {
     struct fixture *f = *state;
 
@@ -185,7 +187,7 @@ static void test_no_flush_follows_the_failed_sync_of_a_patch(void **state)
     assert_int_equal(log_durable_index(f->log), durable_index);
 }
 
-static void test_log_fails_if_its_patch_cannot_be_read(void **state)
+TEST(test_log_fails_if_its_patch_cannot_be_read)
 {
     struct fixture *f = *state;
 
@@ -196,24 +198,4 @@ static void test_log_fails_if_its_patch_cannot_be_read(void **state)
     assert_int_equal(log_writable(f->log), ERR_IO);
     assert_false(patch.is_filled);
     RUN_UNTIL(f->env, patch.status != PENDING);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_patch_takes_only_the_batch_of_the_hole),
-        TEST(test_hole_affects_no_other_read_or_append),
-        TEST(test_gap_replaces_the_hole_when_the_log_closes),
-        TEST(test_gap_of_another_term_gets_that_of_the_hole),
-        TEST(test_gap_with_too_low_an_offset_gets_that_of_the_hole),
-        TEST(test_hole_stays_if_the_disk_is_full),
-        TEST(test_patch_of_part_of_an_unreadable_page_is_written),
-        TEST(test_patch_of_truncated_range_is_not_written),
-        TEST(test_no_flush_follows_the_failed_sync_of_a_patch),
-        TEST(test_log_fails_if_its_patch_cannot_be_read),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

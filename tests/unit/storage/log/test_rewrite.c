@@ -1,9 +1,6 @@
 /* Rewrites logs on a simulated disk, and compares them with a model of their records. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "node/env/env_ops.h"
 #include "node/storage/disk_reserve.h"
@@ -25,9 +22,8 @@ static void rewrite_all(unsigned percent)
     assert_int_equal(rewriting_await(w), 0);
 }
 
-static void test_rewrite_removes_records_and_keeps_indexes(void **state)
+TEST(test_rewrite_removes_records_and_keeps_indexes)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 300);
     uint64_t size = log_size_bytes(w->log);
@@ -40,9 +36,8 @@ static void test_rewrite_removes_records_and_keeps_indexes(void **state)
     rewriting_close(w);
 }
 
-static void test_rewrite_without_change_writes_nothing(void **state)
+TEST(test_rewrite_without_change_writes_nothing)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 300);
     rewrite_all(50);
@@ -53,9 +48,8 @@ static void test_rewrite_without_change_writes_nothing(void **state)
     rewriting_close(w);
 }
 
-static void test_rewrite_of_large_segment_keeps_unchanged_prefix(void **state)
+TEST(test_rewrite_of_large_segment_keeps_unchanged_prefix)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     w->value_bytes = 8000;
     w->has_commands = false;
@@ -71,12 +65,11 @@ static void test_rewrite_of_large_segment_keeps_unchanged_prefix(void **state)
     rewriting_close(w);
 }
 
-static void test_emptied_segments_are_merged_and_read_as_one_empty_batch(void **state)
+TEST(test_emptied_segments_are_merged_and_read_as_one_empty_batch)
 {
     struct log_read_req read = {0};
     struct batch_header header;
 
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 200);
     int64_t sealed = log_rewritable_offset(w->log, UINT64_MAX);
@@ -93,9 +86,8 @@ static void test_emptied_segments_are_merged_and_read_as_one_empty_batch(void **
     rewriting_close(w);
 }
 
-static void test_segments_further_apart_than_merge_span_stay_separate(void **state)
+TEST(test_segments_further_apart_than_merge_span_stay_separate)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 300);
     unsigned segments = rewriting_count_files(w, ".log");
@@ -109,9 +101,8 @@ static void test_segments_further_apart_than_merge_span_stay_separate(void **sta
     rewriting_close(w);
 }
 
-static void test_rewrite_leaves_segments_above_limit_index_alone(void **state)
+TEST(test_rewrite_leaves_segments_above_limit_index_alone)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 300);
     w->req.limit_index = 150;
@@ -171,11 +162,10 @@ static void random_round(void)
     assert_int_equal(rewriting_count_files(w, ".new") + rewriting_count_files(w, ".swap"), 0);
 }
 
-static void test_random_rewrites_reads_truncations_and_restarts_match_model(void **state)
+TEST(test_random_rewrites_reads_truncations_and_restarts_match_model)
 {
     const uint64_t first_seed = unit_seed();
 
-    (void)state;
     for (uint64_t seed = first_seed; seed < first_seed + 40; seed++) {
         rewriting_init(w, seed);
         for (unsigned round = 0; round < 10; round++)
@@ -223,12 +213,11 @@ static bool crash_after(uint64_t seed, unsigned events, enum sabotage sabotage)
     return interrupted;
 }
 
-static void test_power_loss_at_any_step_leaves_old_or_new_segments(void **state)
+TEST(test_power_loss_at_any_step_leaves_old_or_new_segments)
 {
     uint64_t seed = unit_seed();
     unsigned unfinished_swaps = 0;
 
-    (void)state;
     for (unsigned pass = 0; pass < 25; pass++) {
         for (unsigned events = 0, more = true; more; events++) {
             more = crash_after(seed++, events, 0);
@@ -244,12 +233,11 @@ static void test_power_loss_at_any_step_leaves_old_or_new_segments(void **state)
     assert_true(unfinished_swaps > 0);
 }
 
-static void test_swap_before_sync_loses_records_in_power_loss(void **state)
+TEST(test_swap_before_sync_loses_records_in_power_loss)
 {
     struct inspect_summary summary = {0};
     struct error error;
 
-    (void)state;
     for (uint64_t seed = 1; seed < 20 && summary.corruptions == 0; seed++) {
         crash_after(seed, UINT32_MAX, SABOTAGE_SWAP_BEFORE_SYNC);
         inspect_path(sim_host_restart(w->host), "/log", &(struct inspect_callbacks){0}, NULL, &summary,
@@ -261,9 +249,8 @@ static void test_swap_before_sync_loses_records_in_power_loss(void **state)
 
 /* ---- a full disk ---- */
 
-static void test_full_disk_ends_rewrite_but_not_log(void **state)
+TEST(test_full_disk_ends_rewrite_but_not_log)
 {
-    (void)state;
     for (unsigned is_thin = 0; is_thin < 2; is_thin++) {
         rewriting_init(w, unit_seed());
         rewriting_append(w, 200);
@@ -294,12 +281,11 @@ static void on_abandoned(struct log_append_req *req, int status)
     assert_int_equal(status, ERR_NO_SPACE);
 }
 
-static void test_swap_overtakes_append_that_waits_for_space(void **state)
+TEST(test_swap_overtakes_append_that_waits_for_space)
 {
     static const unsigned char payload[100000];
     struct log_append_req append = {.data = NULL};
 
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 200);
     uint64_t size = log_size_bytes(w->log);
@@ -376,12 +362,11 @@ static bool rewrite_with_shortage(uint64_t seed, unsigned first, unsigned count)
     return shortage.calls > first;
 }
 
-static void test_too_many_files_at_any_step_leaves_log_usable(void **state)
+TEST(test_too_many_files_at_any_step_leaves_log_usable)
 {
     const uint64_t seed = unit_seed();
     unsigned first = 0;
 
-    (void)state;
     while (rewrite_with_shortage(seed, first, 1) && rewrite_with_shortage(seed, first, 3))
         first++;
     assert_true(first > 10);
@@ -395,13 +380,12 @@ static void on_appended(struct log_append_req *req, int status)
     assert_int_equal(status, 0);
 }
 
-static void test_read_of_unwritten_gap_waits_and_advances(void **state)
+TEST(test_read_of_unwritten_gap_waits_and_advances)
 {
     struct log_append_req append = {.data = NULL};
     struct log_read_req read = {0};
     struct bytes gap;
 
-    (void)state;
     rewriting_init(w, unit_seed());
     bytes_init(&gap);
     batch_gap_encode(&gap, &(struct batch_gap){2, 1000, w->term, 0, INT64_C(1) << 40});
@@ -430,12 +414,11 @@ static int open_all_but_next_segment(struct env *env, const char *path, int flag
 }
 
 /* A replay of the WAL writes to the newest file, at the positions that the entries had before the rewrite. */
-static void test_swap_waits_until_the_next_segment_exists(void **state)
+TEST(test_swap_waits_until_the_next_segment_exists)
 {
     static const unsigned char payload[REWRITING_SEGMENT_BYTES];
     struct log_append_req append = {.data = NULL};
 
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 20);
     shortage = (struct shortage){.ops = *w->env->ops, .real = w->env->ops};
@@ -455,9 +438,8 @@ static void test_swap_waits_until_the_next_segment_exists(void **state)
 
 /* ---- limits and corruption ---- */
 
-static void test_rewrite_does_not_use_up_disk_reserve(void **state)
+TEST(test_rewrite_does_not_use_up_disk_reserve)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 200);
     w->reserve = disk_reserve_open(w->env, NULL, "/", 1 << 20);
@@ -470,9 +452,8 @@ static void test_rewrite_does_not_use_up_disk_reserve(void **state)
     rewriting_close(w);
 }
 
-static void test_low_disk_space_prevents_merges_but_not_rewrite(void **state)
+TEST(test_low_disk_space_prevents_merges_but_not_rewrite)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 400);
     sim_disk_capacity(w->host, 64 << 20);
@@ -486,9 +467,8 @@ static void test_low_disk_space_prevents_merges_but_not_rewrite(void **state)
     rewriting_close(w);
 }
 
-static void test_corrupt_source_fails_log_and_is_not_replaced(void **state)
+TEST(test_corrupt_source_fails_log_and_is_not_replaced)
 {
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 200);
     assert_int_equal(sim_disk_flip(w->host, "/log/00000000000000000001.log", 30), 0);
@@ -500,11 +480,10 @@ static void test_corrupt_source_fails_log_and_is_not_replaced(void **state)
     rewriting_close(w);
 }
 
-static void test_close_cancels_rewrite_that_waits_for_throttle(void **state)
+TEST(test_close_cancels_rewrite_that_waits_for_throttle)
 {
     struct throttle throttle;
 
-    (void)state;
     rewriting_init(w, unit_seed());
     rewriting_append(w, 200);
     throttle_init(&throttle, w->env, NULL, (struct throttle_limits){1, 1});
@@ -517,29 +496,4 @@ static void test_close_cancels_rewrite_that_waits_for_throttle(void **state)
     throttle_close(&throttle);
     rewriting_check(w);
     rewriting_close(w);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rewrite_removes_records_and_keeps_indexes),
-        cmocka_unit_test(test_rewrite_without_change_writes_nothing),
-        cmocka_unit_test(test_rewrite_of_large_segment_keeps_unchanged_prefix),
-        cmocka_unit_test(test_emptied_segments_are_merged_and_read_as_one_empty_batch),
-        cmocka_unit_test(test_segments_further_apart_than_merge_span_stay_separate),
-        cmocka_unit_test(test_rewrite_leaves_segments_above_limit_index_alone),
-        cmocka_unit_test(test_full_disk_ends_rewrite_but_not_log),
-        cmocka_unit_test(test_swap_overtakes_append_that_waits_for_space),
-        cmocka_unit_test(test_swap_waits_until_the_next_segment_exists),
-        cmocka_unit_test(test_read_of_unwritten_gap_waits_and_advances),
-        cmocka_unit_test(test_rewrite_does_not_use_up_disk_reserve),
-        cmocka_unit_test(test_corrupt_source_fails_log_and_is_not_replaced),
-        cmocka_unit_test(test_close_cancels_rewrite_that_waits_for_throttle),
-        cmocka_unit_test(test_random_rewrites_reads_truncations_and_restarts_match_model),
-        cmocka_unit_test(test_power_loss_at_any_step_leaves_old_or_new_segments),
-        cmocka_unit_test(test_swap_before_sync_loses_records_in_power_loss),
-        cmocka_unit_test(test_low_disk_space_prevents_merges_but_not_rewrite),
-        cmocka_unit_test(test_too_many_files_at_any_step_leaves_log_usable),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

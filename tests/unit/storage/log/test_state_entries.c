@@ -30,7 +30,9 @@ static int64_t read_next(struct fixture *f, int64_t offset, size_t max_bytes)
     return next;
 }
 
-static void test_read_over_interleaved_state_entries_reads_the_file_once(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_read_over_interleaved_state_entries_reads_the_file_once)
 {
     struct fixture *f = *state;
 
@@ -46,7 +48,7 @@ static void test_read_over_interleaved_state_entries_reads_the_file_once(void **
     assert_in_range(f->faults.reads, 1, 3);
 }
 
-static void test_read_after_a_run_of_state_entries_of_any_length_skips_the_run(void **state)
+TEST(test_read_after_a_run_of_state_entries_of_any_length_skips_the_run)
 {
     struct fixture *f = *state;
     static const int runs[] = {1, 30, 100, 1000, 25000};
@@ -67,7 +69,7 @@ static void test_read_after_a_run_of_state_entries_of_any_length_skips_the_run(v
     }
 }
 
-static void test_written_state_entries_leave_records_in_the_tail_cache(void **state)
+TEST(test_written_state_entries_leave_records_in_the_tail_cache)
 {
     struct fixture *f = *state;
 
@@ -87,7 +89,7 @@ static void test_written_state_entries_leave_records_in_the_tail_cache(void **st
     fixture_check(f);
 }
 
-static void test_many_sequential_readers_do_not_seek(void **state)
+TEST(test_many_sequential_readers_do_not_seek)
 {
     enum { READERS = 100, BATCHES_EACH = 5 };
     struct fixture *f = *state;
@@ -104,7 +106,7 @@ static void test_many_sequential_readers_do_not_seek(void **state)
     }
 }
 
-static void test_log_start_at_the_end_frees_a_segment_of_state_entries(void **state)
+TEST(test_log_start_at_the_end_frees_a_segment_of_state_entries)
 {
     struct fixture *f = *state;
 
@@ -117,7 +119,7 @@ static void test_log_start_at_the_end_frees_a_segment_of_state_entries(void **st
     assert_int_equal(log_size_bytes(f->log), BATCH_COMMAND_SIZE);
 }
 
-static void test_side_files_in_the_directory_do_not_disturb_recovery_or_reset(void **state)
+TEST(test_side_files_in_the_directory_do_not_disturb_recovery_or_reset)
 {
     struct fixture *f = *state;
     static const char *const suffixes[] = {".side", ".side.tmp"};
@@ -139,18 +141,4 @@ static void test_side_files_in_the_directory_do_not_disturb_recovery_or_reset(vo
     fixture_reopen(f, true);
     assert_false(f->recovery.corrupt);
     fixture_check(f);
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-    const struct CMUnitTest tests[] = {
-        TEST(test_read_over_interleaved_state_entries_reads_the_file_once),
-        TEST(test_read_after_a_run_of_state_entries_of_any_length_skips_the_run),
-        TEST(test_written_state_entries_leave_records_in_the_tail_cache),
-        TEST(test_many_sequential_readers_do_not_seek),
-        TEST(test_log_start_at_the_end_frees_a_segment_of_state_entries),
-        TEST(test_side_files_in_the_directory_do_not_disturb_recovery_or_reset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

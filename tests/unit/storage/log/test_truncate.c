@@ -6,14 +6,11 @@
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define MS UINT64_C(1000000)
 
@@ -230,11 +227,10 @@ static void expect_end(const struct cut_test *t, uint64_t term, uint64_t index)
     assert_int_equal(state.known_end_index, index);
 }
 
-static void test_log_end_before_corruption_survives_power_loss_during_truncation(void **state)
+TEST(test_log_end_before_corruption_survives_power_loss_during_truncation)
 {
     unsigned interrupted = 0;
 
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct cut_test t;
         make_log(&t, seed);
@@ -260,9 +256,8 @@ static void test_log_end_before_corruption_survives_power_loss_during_truncation
 
 /* Entries acknowledged after the truncation may lie beyond the log end that was recorded before it. If they
  * are lost too, the log end becomes unknown. */
-static void test_log_end_becomes_unknown_if_appends_after_truncation_are_lost(void **state)
+TEST(test_log_end_becomes_unknown_if_appends_after_truncation_are_lost)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS / 4; seed++) {
         struct cut_test t;
         struct corruption last;
@@ -280,14 +275,4 @@ static void test_log_end_becomes_unknown_if_appends_after_truncation_are_lost(vo
         sim_host_kill(t.host);
         sim_destroy(t.sim);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_log_end_before_corruption_survives_power_loss_during_truncation),
-        cmocka_unit_test(test_log_end_becomes_unknown_if_appends_after_truncation_are_lost),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

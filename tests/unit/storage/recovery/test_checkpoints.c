@@ -30,7 +30,9 @@ static unsigned resident_entries(const struct fixture *f)
     return n;
 }
 
-static void test_recovery_after_crash_scans_only_after_the_checkpoint(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_recovery_after_crash_scans_only_after_the_checkpoint)
 {
     struct fixture *f = *state;
 
@@ -44,7 +46,7 @@ static void test_recovery_after_crash_scans_only_after_the_checkpoint(void **sta
     fixture_check(f);
 }
 
-static void test_sealed_indexes_are_searched_without_being_loaded(void **state)
+TEST(test_sealed_indexes_are_searched_without_being_loaded)
 {
     struct fixture *f = *state;
     struct log_read_req read = {0};
@@ -62,7 +64,7 @@ static void test_sealed_indexes_are_searched_without_being_loaded(void **state)
     assert_int_equal(resident_entries(f), 0);
 }
 
-static void test_truncation_removes_the_index_records_after_it(void **state)
+TEST(test_truncation_removes_the_index_records_after_it)
 {
     struct fixture *f = *state;
 
@@ -76,7 +78,7 @@ static void test_truncation_removes_the_index_records_after_it(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_with_torn_index_uses_the_previous_checkpoint(void **state)
+TEST(test_recovery_with_torn_index_uses_the_previous_checkpoint)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -92,7 +94,7 @@ static void test_recovery_with_torn_index_uses_the_previous_checkpoint(void **st
     fixture_check(f);
 }
 
-static void test_corruption_before_the_checkpoint_is_recorded_by_a_read(void **state)
+TEST(test_corruption_before_the_checkpoint_is_recorded_by_a_read)
 {
     struct fixture *f = *state;
     struct log_read_req read = {0};
@@ -133,7 +135,7 @@ static void fail_truncation(struct fixture *f, uint64_t index)
     f->faults.only = NULL;
 }
 
-static void test_recovery_syncs_only_after_an_unfinished_change(void **state)
+TEST(test_recovery_syncs_only_after_an_unfinished_change)
 {
     struct fixture *f = *state;
 
@@ -145,7 +147,7 @@ static void test_recovery_syncs_only_after_an_unfinished_change(void **state)
 }
 
 /* A replay of the WAL creates such a segment for each new log. */
-static void test_segment_without_index_is_not_rolled_by_age(void **state)
+TEST(test_segment_without_index_is_not_rolled_by_age)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -160,7 +162,7 @@ static void test_segment_without_index_is_not_rolled_by_age(void **state)
     assert_int_equal(fixture_count_files(f, ".log"), 1);
 }
 
-static void test_recovery_syncs_a_truncation_back_to_the_clean_marker(void **state)
+TEST(test_recovery_syncs_a_truncation_back_to_the_clean_marker)
 {
     struct fixture *f = *state;
 
@@ -172,7 +174,7 @@ static void test_recovery_syncs_a_truncation_back_to_the_clean_marker(void **sta
     assert_int_equal(syncs_of_recovery(f), 3);
 }
 
-static void test_checkpoint_after_a_failed_one_repeats_its_aborts(void **state)
+TEST(test_checkpoint_after_a_failed_one_repeats_its_aborts)
 {
     struct fixture *f = *state;
 
@@ -187,23 +189,4 @@ static void test_checkpoint_after_a_failed_one_repeats_its_aborts(void **state)
     fixture_open(f);
     assert_int_equal(f->recovery.scanned_bytes, 0);
     assert_int_equal(log_active(f->log)->aborts.n, 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_after_crash_scans_only_after_the_checkpoint),
-        TEST(test_sealed_indexes_are_searched_without_being_loaded),
-        TEST(test_truncation_removes_the_index_records_after_it),
-        TEST(test_recovery_with_torn_index_uses_the_previous_checkpoint),
-        TEST(test_corruption_before_the_checkpoint_is_recorded_by_a_read),
-        TEST(test_recovery_syncs_only_after_an_unfinished_change),
-        TEST(test_segment_without_index_is_not_rolled_by_age),
-        TEST(test_recovery_syncs_a_truncation_back_to_the_clean_marker),
-        TEST(test_checkpoint_after_a_failed_one_repeats_its_aborts),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

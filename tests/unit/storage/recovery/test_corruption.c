@@ -14,8 +14,10 @@ static void crash_when_durable(struct fixture *f, char *path)
     fixture_segment_path(f, 1, ".log", path);
 }
 
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
 /* A flipped bit in any field of a batch at or below the recorded durable index is reported as corruption. */
-static void test_recovery_reports_bit_flip_below_durable_index_as_corruption(void **state)
+TEST(test_recovery_reports_bit_flip_below_durable_index_as_corruption)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -58,7 +60,7 @@ static void test_recovery_reports_bit_flip_below_durable_index_as_corruption(voi
 
 /* Recovery does not save a copy of the corrupt bytes, because the repair would then have to wait for disk
  * space. */
-static void test_recovery_truncates_corrupt_data_even_on_full_disk(void **state)
+TEST(test_recovery_truncates_corrupt_data_even_on_full_disk)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -75,7 +77,7 @@ static void test_recovery_truncates_corrupt_data_even_on_full_disk(void **state)
 
 /* The corrupt size field makes recovery skip a control batch. Control batches use no offsets, so the offsets
  * still look contiguous although an entry was missed. */
-static void test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt(void **state)
+TEST(test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -100,7 +102,7 @@ static void test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt(vo
 }
 
 /* A bit is flipped and the file is also truncated, so the last intact batch is not the true end. */
-static void test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing(void **state)
+TEST(test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -115,7 +117,7 @@ static void test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing(
     assert_int_equal(fixture_known_end(f), 0);
 }
 
-static void test_recovery_reports_bit_flip_in_control_batch_as_corruption(void **state)
+TEST(test_recovery_reports_bit_flip_in_control_batch_as_corruption)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -130,7 +132,7 @@ static void test_recovery_reports_bit_flip_in_control_batch_as_corruption(void *
     assert_int_equal(log_last_index(f->log), 0);
 }
 
-static void test_recovery_reports_zeroed_synced_entries_as_corruption(void **state)
+TEST(test_recovery_reports_zeroed_synced_entries_as_corruption)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -151,7 +153,7 @@ static void test_recovery_reports_zeroed_synced_entries_as_corruption(void **sta
     fixture_check(f);
 }
 
-static void test_read_of_corrupt_batch_fails_the_log(void **state)
+TEST(test_read_of_corrupt_batch_fails_the_log)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -173,7 +175,7 @@ static void test_read_of_corrupt_batch_fails_the_log(void **state)
 
 /* The journal has recorded where the log ended before the corruption. Nothing was appended since, so further
  * losses do not invalidate that position. */
-static void test_log_end_before_corruption_survives_loss_of_last_segments(void **state)
+TEST(test_log_end_before_corruption_survives_loss_of_last_segments)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -205,7 +207,7 @@ static void test_log_end_before_corruption_survives_loss_of_last_segments(void *
 
 /* Once corruption is recorded, the next recovery checks every batch and ignores the indexes and the clean
  * shutdown marker. */
-static void test_recovery_scans_all_segments_if_log_is_marked_corrupt(void **state)
+TEST(test_recovery_scans_all_segments_if_log_is_marked_corrupt)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -235,7 +237,7 @@ static void append_few_entries(struct fixture *f, uint64_t term)
 
 /* The entries that replace truncated ones may have the same size, so the old index must not be trusted for
  * them. */
-static void test_recovery_invalidates_index_when_it_truncates_corrupt_segment(void **state)
+TEST(test_recovery_invalidates_index_when_it_truncates_corrupt_segment)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -258,8 +260,6 @@ static void test_recovery_invalidates_index_when_it_truncates_corrupt_segment(vo
     fixture_check(f);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
 static void on_gap_appended(struct log_append_req *req, int status)
 {
     (void)req;
@@ -267,7 +267,7 @@ static void on_gap_appended(struct log_append_req *req, int status)
 }
 
 /* Counting the gap as one entry would give an end that is too low, and the replica would vote too freely. */
-static void test_end_of_log_is_unknown_after_corrupt_gap(void **state)
+TEST(test_end_of_log_is_unknown_after_corrupt_gap)
 {
     struct fixture *f = *state;
     struct log_append_req req = {.data = NULL};
@@ -292,23 +292,4 @@ static void test_end_of_log_is_unknown_after_corrupt_gap(void **state)
     fixture_open(f);
     assert_true(f->recovery.corrupt);
     assert_int_equal(f->recovery.known_end_index, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_reports_bit_flip_below_durable_index_as_corruption),
-        TEST(test_end_of_log_is_unknown_after_corrupt_gap),
-        TEST(test_recovery_truncates_corrupt_data_even_on_full_disk),
-        TEST(test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt),
-        TEST(test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing),
-        TEST(test_recovery_reports_bit_flip_in_control_batch_as_corruption),
-        TEST(test_recovery_reports_zeroed_synced_entries_as_corruption),
-        TEST(test_read_of_corrupt_batch_fails_the_log),
-        TEST(test_log_end_before_corruption_survives_loss_of_last_segments),
-        TEST(test_recovery_scans_all_segments_if_log_is_marked_corrupt),
-        TEST(test_recovery_invalidates_index_when_it_truncates_corrupt_segment),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

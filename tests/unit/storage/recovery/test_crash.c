@@ -4,11 +4,9 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/storage/helper_crash.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RESTARTS = 12, SEEDS = 12 };
 
@@ -36,43 +34,35 @@ static void crash_during_reset(struct crash_test *t)
     crash_start_process(t, sim_host_restart(t->host));
 }
 
-static void test_acknowledged_entries_survive_power_loss(void **state)
+TEST(test_acknowledged_entries_survive_power_loss)
 {
     uint64_t first = unit_seed();
 
-    (void)state;
     for (uint64_t i = 0; i < SEEDS; i++)
         crash_run(first + i, crash_repeatedly);
 }
 
-static void test_entries_acknowledged_by_the_wal_survive_power_loss(void **state)
+TEST(test_entries_acknowledged_by_the_wal_survive_power_loss)
 {
     uint64_t first = unit_seed();
 
-    (void)state;
     for (uint64_t i = 0; i < 4 * SEEDS; i++) {
         crash_run_with_wal(first + i, crash_repeatedly);
         crash_run_with_wal(first + i, crash_during_reset);
     }
 }
 
-static void test_power_loss_during_reset_is_not_reported_as_corruption(void **state)
+TEST(test_power_loss_during_reset_is_not_reported_as_corruption)
 {
     uint64_t first = unit_seed();
 
-    (void)state;
     for (uint64_t i = 0; i < SEEDS; i++)
         crash_run(first + i, crash_during_reset);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     setvbuf(stdout, NULL, _IONBF, 0); /* Show the seed even if an assertion aborts the process. */
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_acknowledged_entries_survive_power_loss),
-        cmocka_unit_test(test_entries_acknowledged_by_the_wal_survive_power_loss),
-        cmocka_unit_test(test_power_loss_during_reset_is_not_reported_as_corruption),
-    };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

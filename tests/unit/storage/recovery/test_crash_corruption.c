@@ -5,12 +5,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/storage/helper_crash.h"
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SEEDS = 200 };
 
@@ -183,31 +181,25 @@ static void corrupt_while_running(struct crash_test *t)
     check_remaining_log(t, required_index);
 }
 
-static void test_log_never_returns_wrong_data_if_corrupted_while_open(void **state)
+TEST(test_log_never_returns_wrong_data_if_corrupted_while_open)
 {
     uint64_t first = unit_seed();
 
-    (void)state;
     for (uint64_t i = 0; i < SEEDS; i++)
         crash_run(first + i, corrupt_while_running);
 }
 
-static void test_log_never_returns_wrong_data_if_corrupted_after_crash(void **state)
+TEST(test_log_never_returns_wrong_data_if_corrupted_after_crash)
 {
     uint64_t first = unit_seed();
 
-    (void)state;
     for (uint64_t i = 0; i < SEEDS; i++)
         crash_run(first + i, crash_and_corrupt);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     setvbuf(stdout, NULL, _IONBF, 0); /* Show the seed even if an assertion aborts the process. */
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_log_never_returns_wrong_data_if_corrupted_after_crash),
-        cmocka_unit_test(test_log_never_returns_wrong_data_if_corrupted_while_open),
-    };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return test_main(argc, argv);
 }

@@ -6,7 +6,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void test_recovery_rebuilds_missing_or_corrupt_indexes(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_recovery_rebuilds_missing_or_corrupt_indexes)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -34,7 +36,7 @@ static void test_recovery_rebuilds_missing_or_corrupt_indexes(void **state)
     }
 }
 
-static void test_recovery_rebuilds_unreadable_index_and_marker(void **state)
+TEST(test_recovery_rebuilds_unreadable_index_and_marker)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -54,7 +56,7 @@ static void test_recovery_rebuilds_unreadable_index_and_marker(void **state)
     }
 }
 
-static void test_log_continues_an_index_whose_last_page_has_become_unreadable(void **state)
+TEST(test_log_continues_an_index_whose_last_page_has_become_unreadable)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -73,7 +75,7 @@ static void test_log_continues_an_index_whose_last_page_has_become_unreadable(vo
 
 /* A batch's checksum does not cover its base offset, so only its position reveals a wrong one. The very first
  * batch has no predecessor, but must have offset 0. */
-static void test_recovery_requires_first_segment_to_start_at_offset_0(void **state)
+TEST(test_recovery_requires_first_segment_to_start_at_offset_0)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -98,7 +100,7 @@ static void test_recovery_requires_first_segment_to_start_at_offset_0(void **sta
     }
 }
 
-static void test_recovery_removes_orphaned_index(void **state)
+TEST(test_recovery_removes_orphaned_index)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -113,7 +115,7 @@ static void test_recovery_removes_orphaned_index(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_reports_corruption_if_oldest_segment_is_lost(void **state)
+TEST(test_recovery_reports_corruption_if_oldest_segment_is_lost)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -153,17 +155,17 @@ static uint64_t count_kept_without_index(struct fixture *f, uint64_t first_byte,
     return f->recovery.corrupt_index - inner.second;
 }
 
-static void test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches(void **state)
+TEST(test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches)
 {
     assert_int_equal(count_kept_without_index(*state, TERM_BYTE, RECORD_BYTE), 0);
 }
 
-static void test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole(void **state)
+TEST(test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole)
 {
     assert_int_equal(count_kept_without_index(*state, OFFSET_BYTE, MAGIC_BYTE), 0);
 }
 
-static void test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term(void **state)
+TEST(test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term)
 {
     struct fixture *f = *state;
     const struct inner_segments inner = fixture_several_segments(f);
@@ -186,12 +188,12 @@ static void test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term(void 
     assert_int_equal(f->recovery.corrupt_index, inner.second);
 }
 
-static void test_intact_first_batch_is_not_outvoted_by_one_wrong_term(void **state)
+TEST(test_intact_first_batch_is_not_outvoted_by_one_wrong_term)
 {
     assert_int_equal(count_kept_without_index(*state, 0, TERM_BYTE), 1);
 }
 
-static void test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker(void **state)
+TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -240,7 +242,7 @@ static void replace_with_special_file(const char *path, int kind)
 }
 
 /* A directory or pipe in place of an index, an orphaned index or the marker is moved away or removed. */
-static void test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file(void **state)
+TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -263,7 +265,7 @@ static void test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file(void
 }
 
 /* A directory or pipe in place of a segment counts as a missing segment. */
-static void test_recovery_reports_corruption_if_segment_is_not_a_regular_file(void **state)
+TEST(test_recovery_reports_corruption_if_segment_is_not_a_regular_file)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -274,27 +276,4 @@ static void test_recovery_reports_corruption_if_segment_is_not_a_regular_file(vo
         fixture_expect_corruption(f, i == 0 ? inner.third : inner.second);
         assert_non_null(strstr(f->recovery.corruption, "not a regular file"));
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_rebuilds_missing_or_corrupt_indexes),
-        TEST(test_recovery_requires_first_segment_to_start_at_offset_0),
-        TEST(test_recovery_rebuilds_unreadable_index_and_marker),
-        TEST(test_log_continues_an_index_whose_last_page_has_become_unreadable),
-        TEST(test_recovery_removes_orphaned_index),
-        TEST(test_recovery_reports_corruption_if_oldest_segment_is_lost),
-        TEST(test_first_batch_with_a_wrong_term_is_outvoted_by_corrupt_batches),
-        TEST(test_first_batch_with_a_wrong_offset_is_outvoted_across_a_hole),
-        TEST(test_rebuilt_header_of_the_oldest_segment_reveals_a_wrong_term),
-        TEST(test_intact_first_batch_is_not_outvoted_by_one_wrong_term),
-        TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
-        TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),
-        TEST(test_recovery_reports_corruption_if_segment_is_not_a_regular_file),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

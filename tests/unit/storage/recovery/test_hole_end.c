@@ -73,7 +73,9 @@ static struct hole_span expect_hole(struct fixture *f, uint64_t first_index, uin
     return span;
 }
 
-static void test_short_run_with_a_control_batch_ends_the_hole(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_short_run_with_a_control_batch_ends_the_hole)
 {
     for (int knows_limit = 0; knows_limit < 2; knows_limit++) {
         build_segment();
@@ -83,7 +85,7 @@ static void test_short_run_with_a_control_batch_ends_the_hole(void **state)
     }
 }
 
-static void test_misdirected_copy_of_the_last_batches_does_not_end_the_hole(void **state)
+TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole)
 {
     build_segment();
     erase(3, 10);
@@ -92,7 +94,7 @@ static void test_misdirected_copy_of_the_last_batches_does_not_end_the_hole(void
 }
 
 /* A patch that has ended at a misdirected copy leaves the original batches behind that copy. */
-static void test_run_that_repeats_the_first_entry_ends_the_hole_after_it(void **state)
+TEST(test_run_that_repeats_the_first_entry_ends_the_hole_after_it)
 {
     build_segment();
     erase(5, 10);
@@ -101,7 +103,7 @@ static void test_run_that_repeats_the_first_entry_ends_the_hole_after_it(void **
     assert_int_equal(expect_hole(*state, 10, 11, false).copy_position, original);
 }
 
-static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state)
+TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole)
 {
     build_segment();
     entry_at(20)[BATCH_HEADER_SIZE + 20] ^= 1;
@@ -110,7 +112,7 @@ static void test_next_batch_with_a_corrupt_term_belongs_to_the_hole(void **state
 }
 
 /* The control batch could have begun that term. */
-static void test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole(void **state)
+TEST(test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole)
 {
     build_segment();
     entry_at(COMMAND_INDEX)[BATCH_HEADER_SIZE + 20] ^= 1;
@@ -119,7 +121,7 @@ static void test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole(
 }
 
 /* The next batch contradicts the term, or else only the limit does. */
-static void test_corrupt_term_between_two_holes_does_not_end_the_first(void **state)
+TEST(test_corrupt_term_between_two_holes_does_not_end_the_first)
 {
     for (int knows_limit = 0; knows_limit < 2; knows_limit++) {
         build_segment();
@@ -133,7 +135,7 @@ static void test_corrupt_term_between_two_holes_does_not_end_the_first(void **st
     }
 }
 
-static void test_short_run_without_an_index_is_an_island(void **state)
+TEST(test_short_run_without_an_index_is_an_island)
 {
     build_segment();
     erase(20, 23);
@@ -145,7 +147,7 @@ static void test_short_run_without_an_index_is_an_island(void **state)
     assert_int_equal(island.most_index, 24);
 }
 
-static void test_island_before_a_plausible_header_has_its_index(void **state)
+TEST(test_island_before_a_plausible_header_has_its_index)
 {
     build_segment();
     erase(20, 23);
@@ -155,7 +157,7 @@ static void test_island_before_a_plausible_header_has_its_index(void **state)
     assert_int_equal(island.most_index, 23);
 }
 
-static void test_refuted_copy_does_not_hide_a_shorter_run(void **state)
+TEST(test_refuted_copy_does_not_hide_a_shorter_run)
 {
     unsigned char copy[8 * 2 * VALUE_BYTES];
 
@@ -168,7 +170,7 @@ static void test_refuted_copy_does_not_hide_a_shorter_run(void **state)
     expect_hole(*state, 2, 11, true);
 }
 
-static void test_misdirected_copy_of_later_batches_is_no_island(void **state)
+TEST(test_misdirected_copy_of_later_batches_is_no_island)
 {
     build_segment();
     erase(20, 27);
@@ -176,7 +178,7 @@ static void test_misdirected_copy_of_later_batches_is_no_island(void **state)
     assert_int_equal(expect_hole(*state, 20, 27, true).island.position, 0);
 }
 
-static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(void **state)
+TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry)
 {
     struct hole_search search = {.may_lack_index = true};
 
@@ -190,7 +192,7 @@ static void test_preallocated_space_before_the_next_segment_counts_as_no_entry(v
     assert_int_equal(span.followers, ENTRIES + 1 - 23);
 }
 
-static void test_run_at_the_end_of_a_truncated_segment_is_an_island(void **state)
+TEST(test_run_at_the_end_of_a_truncated_segment_is_an_island)
 {
     struct hole_search search = {.may_lack_index = true};
 
@@ -203,7 +205,7 @@ static void test_run_at_the_end_of_a_truncated_segment_is_an_island(void **state
 }
 
 /* The entry before the control batch ends at the same offset. */
-static void test_snapshot_at_a_corrupt_control_batch_gives_no_index(void **state)
+TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index)
 {
     struct hole_search search = {.known_index = COMMAND_INDEX + 1, .may_lack_index = true};
 
@@ -217,7 +219,7 @@ static void test_snapshot_at_a_corrupt_control_batch_gives_no_index(void **state
     assert_int_equal(span.to.index, COMMAND_INDEX + 1);
 }
 
-static void test_snapshot_at_a_control_batch_in_the_next_segment_gives_no_index(void **state)
+TEST(test_snapshot_at_a_control_batch_in_the_next_segment_gives_no_index)
 {
     static const unsigned char preallocated[4096];
     struct hole_search search = {.known_index = ENTRIES + 2, .may_lack_index = true};
@@ -261,7 +263,7 @@ static struct log_hole block_before_bad_header(struct fixture *f, uint64_t byte,
     return hole;
 }
 
-static void test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected(void **state)
+TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected)
 {
     int64_t offset;
     const struct log_hole hole = block_before_bad_header(*state, 2, &offset);
@@ -269,34 +271,9 @@ static void test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected(
     assert_int_equal(hole.end_offset, offset);
 }
 
-static void test_hole_ends_at_a_next_segment_whose_offset_is_unknown(void **state)
+TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown)
 {
     int64_t offset;
 
     assert_int_equal(block_before_bad_header(*state, EPOCH_POSITION + 1, &offset).end_offset, -1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_short_run_with_a_control_batch_ends_the_hole),
-        TEST(test_misdirected_copy_of_the_last_batches_does_not_end_the_hole),
-        TEST(test_run_that_repeats_the_first_entry_ends_the_hole_after_it),
-        TEST(test_next_batch_with_a_corrupt_term_belongs_to_the_hole),
-        TEST(test_corrupt_term_after_a_corrupt_control_batch_belongs_to_the_hole),
-        TEST(test_corrupt_term_between_two_holes_does_not_end_the_first),
-        TEST(test_short_run_without_an_index_is_an_island),
-        TEST(test_island_before_a_plausible_header_has_its_index),
-        TEST(test_refuted_copy_does_not_hide_a_shorter_run),
-        TEST(test_misdirected_copy_of_later_batches_is_no_island),
-        TEST(test_preallocated_space_before_the_next_segment_counts_as_no_entry),
-        TEST(test_run_at_the_end_of_a_truncated_segment_is_an_island),
-        TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index),
-        TEST(test_snapshot_at_a_control_batch_in_the_next_segment_gives_no_index),
-        TEST(test_wrong_offset_at_the_beginning_of_the_next_segment_is_corrected),
-        TEST(test_hole_ends_at_a_next_segment_whose_offset_is_unknown),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

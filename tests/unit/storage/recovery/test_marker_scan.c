@@ -4,13 +4,10 @@
 #include "proto/marker.h"
 #include "proto/util/memory.h"
 #include "tests/sim/env/env_sim.h"
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { BATCHES = 40, TERM = 2, PRODUCER_ID = 7, FIRST_HOLE = 5, OPEN_OFFSET = 15, SECOND_HOLE = 20 };
 
@@ -45,13 +42,12 @@ static void write_segment(struct env *env, const char *directory)
     bytes_close(&segment);
 }
 
-static void test_transaction_between_two_holes_is_found(void **state)
+TEST(test_transaction_between_two_holes_is_found)
 {
     struct sim *sim = sim_create(1);
     struct marker_scan scan = {.env = sim_host_env(sim_host_create(sim, "node")),
                                .directory = memory_strdup("/log"),
                                .hole_offset = SECOND_HOLE};
-    (void)state;
 
     write_segment(scan.env, scan.directory);
     while (!scan.is_done)
@@ -65,14 +61,13 @@ static void test_transaction_between_two_holes_is_found(void **state)
     sim_destroy(sim);
 }
 
-static void test_marker_in_unfinished_patch_ends_transaction(void **state)
+TEST(test_marker_in_unfinished_patch_ends_transaction)
 {
     struct sim *sim = sim_create(1);
     struct marker_scan scan = {.env = sim_host_env(sim_host_create(sim, "node")),
                                .directory = memory_strdup("/log"),
                                .hole_offset = SECOND_HOLE + 1};
     struct bytes patch = {0};
-    (void)state;
 
     write_segment(scan.env, scan.directory);
     marker_encode(&patch, &(struct marker){.producer_id = PRODUCER_ID, .first_offset = OPEN_OFFSET});
@@ -85,13 +80,4 @@ static void test_marker_in_unfinished_patch_ends_transaction(void **state)
     bytes_close(&patch);
     marker_scan_close(&scan);
     sim_destroy(sim);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_transaction_between_two_holes_is_found),
-        cmocka_unit_test(test_marker_in_unfinished_patch_ends_transaction),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,9 @@ static void misdirect(const struct victim *v)
     free(content);
 }
 
-static void test_recovery_discards_batch_with_records_of_another_batch(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_recovery_discards_batch_with_records_of_another_batch)
 {
     struct fixture *f = *state;
     struct victim v = write_log(f, 14, VICTIM + LATER_BATCHES);
@@ -64,7 +66,7 @@ static void test_recovery_discards_batch_with_records_of_another_batch(void **st
     fixture_check(f);
 }
 
-static void test_recovery_discards_batch_with_records_of_another_batch_in_sealed_segment(void **state)
+TEST(test_recovery_discards_batch_with_records_of_another_batch_in_sealed_segment)
 {
     struct fixture *f = *state;
 
@@ -76,7 +78,7 @@ static void test_recovery_discards_batch_with_records_of_another_batch_in_sealed
     fixture_expect_corruption(f, VICTIM);
 }
 
-static void test_recovery_keeps_batch_if_sector_begins_in_its_protected_bytes(void **state)
+TEST(test_recovery_keeps_batch_if_sector_begins_in_its_protected_bytes)
 {
     struct fixture *f = *state;
     struct victim v = write_log(f, 21, VICTIM + LATER_BATCHES);
@@ -85,7 +87,7 @@ static void test_recovery_keeps_batch_if_sector_begins_in_its_protected_bytes(vo
     fixture_expect_corruption(f, VICTIM + 1);
 }
 
-static void test_recovery_keeps_batch_if_next_batch_is_corrupt_but_in_place(void **state)
+TEST(test_recovery_keeps_batch_if_next_batch_is_corrupt_but_in_place)
 {
     struct fixture *f = *state;
     struct victim v = write_log(f, 14, VICTIM + LATER_BATCHES);
@@ -96,26 +98,11 @@ static void test_recovery_keeps_batch_if_next_batch_is_corrupt_but_in_place(void
 
 /* A torn write can also leave a header with a wrong base offset, and the entry before it may have been
  * acknowledged. */
-static void test_recovery_keeps_batch_before_torn_tail(void **state)
+TEST(test_recovery_keeps_batch_before_torn_tail)
 {
     struct fixture *f = *state;
     struct victim v = write_log(f, 14, VICTIM);
 
     helper_flip(v.path, v.position + v.size + 7, 0x40);
     fixture_expect_unsynced_end(f, VICTIM);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_discards_batch_with_records_of_another_batch),
-        TEST(test_recovery_discards_batch_with_records_of_another_batch_in_sealed_segment),
-        TEST(test_recovery_keeps_batch_if_sector_begins_in_its_protected_bytes),
-        TEST(test_recovery_keeps_batch_if_next_batch_is_corrupt_but_in_place),
-        TEST(test_recovery_keeps_batch_before_torn_tail),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

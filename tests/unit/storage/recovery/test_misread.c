@@ -16,9 +16,11 @@ static bool open_with_wrong_bit(struct fixture *f, unsigned read)
     return is_over;
 }
 
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
 /* Injects a bit flip into each read of recovery in turn: the reads that find the end of the log, and the
  * reads of data that is then rewritten. */
-static void test_recovery_loses_nothing_if_bit_flips_during_read(void **state)
+TEST(test_recovery_loses_nothing_if_bit_flips_during_read)
 {
     enum { POSITIONS = 8 };
     struct fixture *f = *state;
@@ -38,7 +40,7 @@ static void test_recovery_loses_nothing_if_bit_flips_during_read(void **state)
 
 /* After a failed read, the log either fails to open or is intact. The index is removed, so the start offset
  * must be read from the first batch. */
-static void test_recovery_loses_nothing_if_one_read_fails(void **state)
+TEST(test_recovery_loses_nothing_if_one_read_fails)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -63,16 +65,4 @@ static void test_recovery_loses_nothing_if_one_read_fails(void **state)
         fixture_check(f);
         fixture_crash(f);
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_loses_nothing_if_bit_flips_during_read),
-        TEST(test_recovery_loses_nothing_if_one_read_fails),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

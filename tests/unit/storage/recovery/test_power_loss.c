@@ -1,9 +1,6 @@
 /* Regression tests for data that must survive a power loss, found by the cluster simulator. */
 // clang-format off
-#include <stdarg.h>
-#include <setjmp.h>
-#include <stddef.h>
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 // clang-format on
 #include "node/env/env_ops.h"
 #include "node/env/thresholds.h"
@@ -16,9 +13,8 @@ enum { SEEDS = 40 };
 static const uint64_t wait_ns = UINT64_C(10000000000);
 
 /* A data directory's identity is durable as soon as it has been opened. */
-static void test_new_data_directory_survives_power_loss(void **state)
+TEST(test_new_data_directory_survives_power_loss)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
@@ -81,9 +77,8 @@ static uint64_t term_of(const struct process *l)
     return group.term;
 }
 
-static void test_journal_reopened_after_failed_sync_survives_power_loss(void **state)
+TEST(test_journal_reopened_after_failed_sync_survives_power_loss)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
@@ -124,10 +119,9 @@ static uint64_t vote_until_power_loss(struct sim *sim, struct sim_host *host, st
     return durable;
 }
 
-static void test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss(void **state)
+TEST(test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss)
 {
     static const char *const copies[] = {"/journal", "/journal.copy"};
-    (void)state;
     for (uint64_t seed = 1; seed <= 5 * SEEDS; seed++) {
         struct sim *sim = sim_create(seed);
         struct sim_host *host = sim_host_create(sim, "node");
@@ -146,14 +140,4 @@ static void test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss(v
         }
         sim_destroy(sim);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_new_data_directory_survives_power_loss),
-        cmocka_unit_test(test_journal_reopened_after_failed_sync_survives_power_loss),
-        cmocka_unit_test(test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void test_recovery_discards_last_batch_torn_at_any_byte(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_recovery_discards_last_batch_torn_at_any_byte)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -43,7 +45,7 @@ static void test_recovery_discards_last_batch_torn_at_any_byte(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_loses_only_last_batch_if_file_ends_inside_it(void **state)
+TEST(test_recovery_loses_only_last_batch_if_file_ends_inside_it)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -66,7 +68,7 @@ static void test_recovery_loses_only_last_batch_if_file_ends_inside_it(void **st
     }
 }
 
-static void test_recovery_discards_garbage_after_last_batch(void **state)
+TEST(test_recovery_discards_garbage_after_last_batch)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -103,7 +105,7 @@ static size_t crash_and_flip(struct fixture *f, unsigned back)
     return size;
 }
 
-static void test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail(void **state)
+TEST(test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail)
 {
     struct fixture *f = *state;
 
@@ -119,7 +121,7 @@ static void test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail(void *
 }
 
 /* The count must never be too low. It is exact unless the bit is in a batch's header. */
-static void test_doubt_covers_the_last_flush_whichever_bit_is_flipped(void **state)
+TEST(test_doubt_covers_the_last_flush_whichever_bit_is_flipped)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -147,7 +149,7 @@ static void test_doubt_covers_the_last_flush_whichever_bit_is_flipped(void **sta
 
 /* The distance to the next valid batch exceeds the size of one flush. The invalid batch must therefore have
  * been synced, and cannot be a torn write. */
-static void test_recovery_treats_invalid_batch_before_last_flush_as_corruption(void **state)
+TEST(test_recovery_treats_invalid_batch_before_last_flush_as_corruption)
 {
     struct fixture *f = *state;
     char index[HELPER_PATH_MAX];
@@ -162,7 +164,7 @@ static void test_recovery_treats_invalid_batch_before_last_flush_as_corruption(v
 
 /* The durable index is normally recorded after a delay. A node that always crashes within a second of
  * starting would never record it. */
-static void test_recovery_records_durable_index_immediately(void **state)
+TEST(test_recovery_records_durable_index_immediately)
 {
     struct fixture *f = *state;
     struct journal_group group;
@@ -175,21 +177,4 @@ static void test_recovery_records_durable_index_immediately(void **state)
     fixture_open(f);
     journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.recorded_durable_index, log_last_index(f->log));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_discards_last_batch_torn_at_any_byte),
-        TEST(test_recovery_loses_only_last_batch_if_file_ends_inside_it),
-        TEST(test_recovery_discards_garbage_after_last_batch),
-        TEST(test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail),
-        TEST(test_recovery_treats_invalid_batch_before_last_flush_as_corruption),
-        TEST(test_doubt_covers_the_last_flush_whichever_bit_is_flipped),
-        TEST(test_recovery_records_durable_index_immediately),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-static void test_recovery_reports_missing_segment_as_corruption(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_recovery_reports_missing_segment_as_corruption)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -24,7 +26,7 @@ static void test_recovery_reports_missing_segment_as_corruption(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_reports_corruption_if_synced_last_segment_is_missing(void **state)
+TEST(test_recovery_reports_corruption_if_synced_last_segment_is_missing)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -43,7 +45,7 @@ static void test_recovery_reports_corruption_if_synced_last_segment_is_missing(v
     fixture_expect_corruption(f, last);
 }
 
-static void test_recovery_reports_corruption_if_all_files_are_missing(void **state)
+TEST(test_recovery_reports_corruption_if_all_files_are_missing)
 {
     struct fixture *f = *state;
 
@@ -54,7 +56,7 @@ static void test_recovery_reports_corruption_if_all_files_are_missing(void **sta
     fixture_expect_corruption(f, 1);
 }
 
-static void test_recovery_reports_swapped_segments_as_corruption(void **state)
+TEST(test_recovery_reports_swapped_segments_as_corruption)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -68,7 +70,7 @@ static void test_recovery_reports_swapped_segments_as_corruption(void **state)
     fixture_expect_corruption(f, inner.second);
 }
 
-static void test_recovery_reports_empty_middle_segment_as_corruption(void **state)
+TEST(test_recovery_reports_empty_middle_segment_as_corruption)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -78,7 +80,7 @@ static void test_recovery_reports_empty_middle_segment_as_corruption(void **stat
     fixture_expect_corruption(f, inner.second);
 }
 
-static void test_recovery_reports_files_of_other_raft_group_as_corruption(void **state)
+TEST(test_recovery_reports_files_of_other_raft_group_as_corruption)
 {
     struct fixture *f = *state;
 
@@ -100,7 +102,7 @@ static void expect_another_file(struct fixture *f, uint64_t index)
     assert_true(fixture_count_files(f, ".damaged") > 0);
 }
 
-static void test_recovery_reports_forged_segment_as_corruption(void **state)
+TEST(test_recovery_reports_forged_segment_as_corruption)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -112,7 +114,7 @@ static void test_recovery_reports_forged_segment_as_corruption(void **state)
 }
 
 /* The first half matches, as in a copy taken before a suffix was truncated and rewritten. */
-static void test_recovery_reports_older_copy_of_segment_as_corruption(void **state)
+TEST(test_recovery_reports_older_copy_of_segment_as_corruption)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -122,7 +124,7 @@ static void test_recovery_reports_older_copy_of_segment_as_corruption(void **sta
     expect_another_file(f, inner.second);
 }
 
-static void test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged(void **state)
+TEST(test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -135,7 +137,7 @@ static void test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged(v
     assert_int_equal(fixture_known_end(f), 0);
 }
 
-static void test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign(void **state)
+TEST(test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -144,24 +146,4 @@ static void test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign(vo
     fixture_close(f, true);
     helper_fill(inner.second_path, (inner.third - inner.second - 1) * stray.size, stray.data, stray.size);
     fixture_expect_corruption(f, inner.third - 1);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_recovery_reports_missing_segment_as_corruption),
-        TEST(test_recovery_reports_corruption_if_synced_last_segment_is_missing),
-        TEST(test_recovery_reports_corruption_if_all_files_are_missing),
-        TEST(test_recovery_reports_swapped_segments_as_corruption),
-        TEST(test_recovery_reports_empty_middle_segment_as_corruption),
-        TEST(test_recovery_reports_files_of_other_raft_group_as_corruption),
-        TEST(test_recovery_reports_forged_segment_as_corruption),
-        TEST(test_recovery_reports_older_copy_of_segment_as_corruption),
-        TEST(test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged),
-        TEST(test_misdirected_batch_at_the_end_does_not_make_a_segment_foreign),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -112,7 +112,9 @@ static int64_t look_up(struct fixture *f, char prefix, int64_t offset)
     return candidates;
 }
 
-static void test_index_narrows_search_of_compressed_segments(void **state)
+TEST_FIXTURE(fixture_create, fixture_destroy);
+
+TEST(test_index_narrows_search_of_compressed_segments)
 {
     struct fixture *f = *state;
     open_filled(f, 8192, BATCH_LZ4);
@@ -124,7 +126,7 @@ static void test_index_narrows_search_of_compressed_segments(void **state)
         assert_in_range(look_up(f, 'a', offset), 1, FEW);
 }
 
-static void test_index_is_reused_after_restart(void **state)
+TEST(test_index_is_reused_after_restart)
 {
     struct fixture *f = *state;
     open_filled(f, 8192, BATCH_NONE);
@@ -134,7 +136,7 @@ static void test_index_is_reused_after_restart(void **state)
     assert_int_equal(log_trace_backlog_bytes(f->log), 0);
 }
 
-static void test_corrupt_index_is_rebuilt(void **state)
+TEST(test_corrupt_index_is_rebuilt)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -153,7 +155,7 @@ static void test_corrupt_index_is_rebuilt(void **state)
     assert_int_equal(f->failures, 0);
 }
 
-static void test_index_is_ignored_after_records_of_same_size_replace_others(void **state)
+TEST(test_index_is_ignored_after_records_of_same_size_replace_others)
 {
     struct fixture *f = *state;
     open_filled(f, 1 << 20, BATCH_NONE);
@@ -165,7 +167,7 @@ static void test_index_is_ignored_after_records_of_same_size_replace_others(void
     assert_in_range(look_up(f, 'b', RECORDS - FEW), 1, FEW);
 }
 
-static void test_index_is_deleted_with_its_segment_or_by_recovery(void **state)
+TEST(test_index_is_deleted_with_its_segment_or_by_recovery)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -183,10 +185,9 @@ static void test_index_is_deleted_with_its_segment_or_by_recovery(void **state)
 }
 
 /* Chunks in a bucket keep such filters, which have 64 bytes and 3 for each id, up to the maximum. */
-static void test_filter_of_first_version_excludes_nothing(void **state)
+TEST_WITH(test_filter_of_first_version_excludes_nothing, NULL, NULL)
 {
     static const unsigned char no_ids[TRACE_FILTER_BYTES_MAX];
-    (void)state;
     for (size_t ids = 0; ids < 1000000; ids = 2 * ids + 1) {
         size_t first_size = 64 + 3 * ids < sizeof(no_ids) ? 64 + 3 * ids : sizeof(no_ids);
         size_t size = trace_filter_size(&(struct bytes){.size = 4 * ids});
@@ -194,19 +195,4 @@ static void test_filter_of_first_version_excludes_nothing(void **state)
         assert_in_range(size, 1, sizeof(no_ids));
         assert_false(trace_filter_may_have(no_ids, size, 1));
     }
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_index_narrows_search_of_compressed_segments),
-        TEST(test_index_is_reused_after_restart),
-        TEST(test_corrupt_index_is_rebuilt),
-        TEST(test_index_is_ignored_after_records_of_same_size_replace_others),
-        TEST(test_index_is_deleted_with_its_segment_or_by_recovery),
-        cmocka_unit_test(test_filter_of_first_version_excludes_nothing),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

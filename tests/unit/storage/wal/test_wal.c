@@ -1,9 +1,7 @@
 /* Tests how logs use the WAL: shared syncs, checkpoints, fences, limits and failures. */
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void crash_and_check(struct wal_test *t)
 {
@@ -17,7 +15,9 @@ static uint64_t frames(const struct wal_test *t)
     return wal_stats(t->wal)->sync_ns.count;
 }
 
-static void test_appends_to_all_logs_share_one_sync_and_create_no_file(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_appends_to_all_logs_share_one_sync_and_create_no_file)
 {
     struct wal_test *t = *state;
 
@@ -30,7 +30,7 @@ static void test_appends_to_all_logs_share_one_sync_and_create_no_file(void **st
     crash_and_check(t);
 }
 
-static void test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones(void **state)
+TEST(test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones)
 {
     struct wal_test *t = *state;
 
@@ -46,7 +46,7 @@ static void test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones(void *
     crash_and_check(t);
 }
 
-static void test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones(void **state)
+TEST(test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones)
 {
     struct wal_test *t = *state;
 
@@ -59,7 +59,7 @@ static void test_replay_neither_revives_truncated_entries_nor_overwrites_newer_o
     assert_int_equal(log_last_term(t->logs[0].log), 2);
 }
 
-static void test_checkpoints_keep_a_steady_load_within_a_few_recycled_files(void **state)
+TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files)
 {
     struct wal_test *t = *state;
 
@@ -76,7 +76,7 @@ static void test_checkpoints_keep_a_steady_load_within_a_few_recycled_files(void
     crash_and_check(t);
 }
 
-static void test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files(void **state)
+TEST(test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files)
 {
     struct wal_test *t = *state;
 
@@ -91,7 +91,7 @@ static void test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files(void 
     crash_and_check(t);
 }
 
-static void test_memory_and_open_files_stay_within_their_limits(void **state)
+TEST(test_memory_and_open_files_stay_within_their_limits)
 {
     enum { OTHER_FILES = 3 + 3 + 6 }; /* The lock and the journal, the WAL, and the running flushes. */
     struct wal_test *t = *state;
@@ -108,7 +108,7 @@ static void test_memory_and_open_files_stay_within_their_limits(void **state)
     crash_and_check(t);
 }
 
-static void test_steady_small_appends_never_fill_the_tail_caches(void **state)
+TEST(test_steady_small_appends_never_fill_the_tail_caches)
 {
     enum { APPENDS = 3000 }; /* They need ten times the limit. */
     struct wal_test *t = *state;
@@ -126,7 +126,7 @@ static void test_steady_small_appends_never_fill_the_tail_caches(void **state)
     assert_int_equal(flusher_stats(t->flusher)->flushes, 0);
 }
 
-static void test_checkpoint_preallocates_no_disk_space(void **state)
+TEST(test_checkpoint_preallocates_no_disk_space)
 {
     struct wal_test *t = *state;
     uint64_t before, after;
@@ -142,7 +142,7 @@ static void test_checkpoint_preallocates_no_disk_space(void **state)
     assert_true(before - after <= WAL_TEST_LOGS * 2 * 4096);
 }
 
-static void test_direct_append_after_a_checkpoint_preallocates_only_the_first_step(void **state)
+TEST(test_direct_append_after_a_checkpoint_preallocates_only_the_first_step)
 {
     struct wal_test *t = *state;
     uint64_t before, after;
@@ -158,7 +158,7 @@ static void test_direct_append_after_a_checkpoint_preallocates_only_the_first_st
     assert_in_range(before - after, 1, wal_record_max(t->wal) + (64 + 8) * 1024);
 }
 
-static void test_clean_stop_leaves_no_wal(void **state)
+TEST(test_clean_stop_leaves_no_wal)
 {
     struct wal_test *t = *state;
 
@@ -195,7 +195,7 @@ static uint64_t overfill(struct wal_test *t)
     return wal_stats(t->wal)->records - before;
 }
 
-static void test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed(void **state)
+TEST(test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed)
 {
     struct wal_test *t = *state;
 
@@ -207,7 +207,7 @@ static void test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed(
     crash_and_check(t);
 }
 
-static void test_failed_log_is_restored_from_the_wal_when_it_opens_again(void **state)
+TEST(test_failed_log_is_restored_from_the_wal_when_it_opens_again)
 {
     struct wal_test *t = *state;
 
@@ -220,7 +220,7 @@ static void test_failed_log_is_restored_from_the_wal_when_it_opens_again(void **
     crash_and_check(t);
 }
 
-static void test_deleting_a_failed_log_frees_the_wal_and_voids_its_records(void **state)
+TEST(test_deleting_a_failed_log_frees_the_wal_and_voids_its_records)
 {
     struct wal_test *t = *state;
 
@@ -235,7 +235,7 @@ static void test_deleting_a_failed_log_frees_the_wal_and_voids_its_records(void 
     crash_and_check(t);
 }
 
-static void test_failed_wal_sync_is_fatal_and_acknowledges_nothing(void **state)
+TEST(test_failed_wal_sync_is_fatal_and_acknowledges_nothing)
 {
     struct wal_test *t = *state;
 
@@ -252,7 +252,7 @@ static void note_read_status(struct log_range_req *req, int status)
     *(int *)req->data = status;
 }
 
-static void test_read_that_waits_for_an_append_ends_when_its_frame_fails(void **state)
+TEST(test_read_that_waits_for_an_append_ends_when_its_frame_fails)
 {
     struct wal_test *t = *state;
     int status = 0;
@@ -269,7 +269,7 @@ static void test_read_that_waits_for_an_append_ends_when_its_frame_fails(void **
     assert_int_equal(status, ERR_IO);
 }
 
-static void test_failed_replay_prevents_the_start_and_loses_nothing(void **state)
+TEST(test_failed_replay_prevents_the_start_and_loses_nothing)
 {
     struct wal_test *t = *state;
 
@@ -304,14 +304,13 @@ static uint64_t extra_syncs_of_large_file(uint64_t sync_ns)
     return syncs_until_first_append(8 << 20, sync_ns) - syncs_until_first_append(256 << 10, sync_ns);
 }
 
-static void test_new_file_is_synced_in_steps_unless_the_disk_is_slow(void **state)
+TEST_WITH(test_new_file_is_synced_in_steps_unless_the_disk_is_slow, NULL, NULL)
 {
-    (void)state;
     assert_int_equal(extra_syncs_of_large_file(NS_PER_MS / 4), 31);
     assert_int_equal(extra_syncs_of_large_file(60 * NS_PER_MS), 4);
 }
 
-static void test_logs_that_fill_together_write_behind_at_different_times(void **state)
+TEST(test_logs_that_fill_together_write_behind_at_different_times)
 {
     enum { ENTRY_BYTES = 4096, ROUNDS = 100 };
     struct wal_test *t = *state;
@@ -328,30 +327,4 @@ static void test_logs_that_fill_together_write_behind_at_different_times(void **
         writes = flusher_stats(t->flusher)->write_ns.count;
     }
     assert_in_range(writes, WAL_TEST_LOGS, 2 * WAL_TEST_LOGS);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_appends_to_all_logs_share_one_sync_and_create_no_file),
-        WAL_TEST(test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones),
-        WAL_TEST(test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones),
-        WAL_TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files),
-        WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_keeps_its_spare_files),
-        WAL_TEST(test_logs_that_fill_together_write_behind_at_different_times),
-        cmocka_unit_test(test_new_file_is_synced_in_steps_unless_the_disk_is_slow),
-        WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
-        WAL_TEST(test_steady_small_appends_never_fill_the_tail_caches),
-        WAL_TEST(test_checkpoint_preallocates_no_disk_space),
-        WAL_TEST(test_direct_append_after_a_checkpoint_preallocates_only_the_first_step),
-        WAL_TEST(test_clean_stop_leaves_no_wal),
-        WAL_TEST(test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed),
-        WAL_TEST(test_failed_log_is_restored_from_the_wal_when_it_opens_again),
-        WAL_TEST(test_deleting_a_failed_log_frees_the_wal_and_voids_its_records),
-        WAL_TEST(test_failed_wal_sync_is_fatal_and_acknowledges_nothing),
-        WAL_TEST(test_read_that_waits_for_an_append_ends_when_its_frame_fails),
-        WAL_TEST(test_failed_replay_prevents_the_start_and_loses_nothing),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,10 +3,8 @@
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/wal/wal_scan.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The last frame has only the first BUSY logs, and the logs from USED on have never used the WAL. */
 enum { BUSY = 3, USED = 6, FRAMES = 4 };
@@ -75,7 +73,9 @@ static void restart_and_expect(struct wal_test *t, unsigned corrupt)
     }
 }
 
-static void test_flipped_bit_in_a_record_costs_one_log(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_flipped_bit_in_a_record_costs_one_log)
 {
     struct layout layout = write_frames(*state, false);
 
@@ -83,7 +83,7 @@ static void test_flipped_bit_in_a_record_costs_one_log(void **state)
     restart_and_expect(*state, 1);
 }
 
-static void test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame(void **state)
+TEST(test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame)
 {
     struct layout layout = write_frames(*state, true);
 
@@ -91,7 +91,7 @@ static void test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_kn
     restart_and_expect(*state, 1);
 }
 
-static void test_invalid_last_frame_is_a_doubt_and_not_corruption(void **state)
+TEST(test_invalid_last_frame_is_a_doubt_and_not_corruption)
 {
     struct wal_test *t = *state;
     struct layout layout = write_frames(t, false);
@@ -104,7 +104,7 @@ static void test_invalid_last_frame_is_a_doubt_and_not_corruption(void **state)
     assert_int_equal(journal_get_doubt(t->journal, 2).index, 0);
 }
 
-static void test_flipped_bit_in_either_directory_costs_nothing(void **state)
+TEST(test_flipped_bit_in_either_directory_costs_nothing)
 {
     struct layout layout = write_frames(*state, true);
 
@@ -119,7 +119,7 @@ static void lose_frame(struct wal_test *t, const struct layout *layout, unsigned
     flip(t, layout, wal_frame_copy_position(&layout->frames[i]));
 }
 
-static void test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record(void **state)
+TEST(test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record)
 {
     struct layout layout = write_frames(*state, false);
 
@@ -127,7 +127,7 @@ static void test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record
     restart_and_expect(*state, USED);
 }
 
-static void test_torn_record_does_not_hide_the_loss_of_the_frame_before_it(void **state)
+TEST(test_torn_record_does_not_hide_the_loss_of_the_frame_before_it)
 {
     struct layout layout = write_frames(*state, false);
 
@@ -136,7 +136,7 @@ static void test_torn_record_does_not_hide_the_loss_of_the_frame_before_it(void 
     restart_and_expect(*state, USED);
 }
 
-static void test_lost_last_frame_is_detected_from_the_journal(void **state)
+TEST(test_lost_last_frame_is_detected_from_the_journal)
 {
     struct layout layout = write_frames(*state, true);
 
@@ -144,7 +144,7 @@ static void test_lost_last_frame_is_detected_from_the_journal(void **state)
     restart_and_expect(*state, USED);
 }
 
-static void test_truncated_file_costs_every_log_that_uses_the_wal(void **state)
+TEST(test_truncated_file_costs_every_log_that_uses_the_wal)
 {
     struct wal_test *t = *state;
     struct layout layout = write_frames(t, false);
@@ -154,7 +154,7 @@ static void test_truncated_file_costs_every_log_that_uses_the_wal(void **state)
     restart_and_expect(t, USED);
 }
 
-static void test_missing_file_costs_every_log_that_uses_the_wal(void **state)
+TEST(test_missing_file_costs_every_log_that_uses_the_wal)
 {
     struct wal_test *t = *state;
     struct layout layout = write_frames(t, false);
@@ -183,26 +183,8 @@ static void lose_end_of_journal(struct wal_test *t)
     assert_int_equal(sim_disk_corrupt(t->host, "/data/journal.copy", end, SIM_TRUNCATED_FILE), 0);
 }
 
-static void test_records_whose_incarnation_the_journal_has_lost_are_not_taken_for_fenced(void **state)
+TEST(test_records_whose_incarnation_the_journal_has_lost_are_not_taken_for_fenced)
 {
     lose_end_of_journal(*state);
     restart_and_expect(*state, 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_flipped_bit_in_a_record_costs_one_log),
-        WAL_TEST(test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame),
-        WAL_TEST(test_invalid_last_frame_is_a_doubt_and_not_corruption),
-        WAL_TEST(test_flipped_bit_in_either_directory_costs_nothing),
-        WAL_TEST(test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record),
-        WAL_TEST(test_torn_record_does_not_hide_the_loss_of_the_frame_before_it),
-        WAL_TEST(test_lost_last_frame_is_detected_from_the_journal),
-        WAL_TEST(test_truncated_file_costs_every_log_that_uses_the_wal),
-        WAL_TEST(test_missing_file_costs_every_log_that_uses_the_wal),
-        WAL_TEST(test_records_whose_incarnation_the_journal_has_lost_are_not_taken_for_fenced),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,8 @@
 #include "node/storage/wal/wal_format.h"
 #include "tests/sim/env/env_sim_disk.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { LOGS = 2, PAGE = FILE_PAGE_BYTES };
 
@@ -25,8 +23,10 @@ static void append(struct wal_test *t, unsigned i, size_t size)
     wal_test_settle(t);
 }
 
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
 /* Frames of many sizes fill more files than the WAL has, so some are reused. */
-static void test_appends_never_write_a_part_of_a_page(void **state)
+TEST(test_appends_never_write_a_part_of_a_page)
 {
     struct wal_test *t = *state;
 
@@ -44,7 +44,7 @@ static void test_appends_never_write_a_part_of_a_page(void **state)
     wal_test_check_logs(t);
 }
 
-static void test_small_appends_without_a_wal_never_write_a_part_of_a_page(void **state)
+TEST(test_small_appends_without_a_wal_never_write_a_part_of_a_page)
 {
     struct wal_test *t = *state;
     char directory[FORMAT_PATH_MAX], path[FORMAT_PATH_MAX];
@@ -62,7 +62,7 @@ static void test_small_appends_without_a_wal_never_write_a_part_of_a_page(void *
     wal_test_check_logs(t);
 }
 
-static void test_next_write_restores_an_unreadable_last_page(void **state)
+TEST(test_next_write_restores_an_unreadable_last_page)
 {
     struct wal_test *t = *state;
 
@@ -92,7 +92,7 @@ static void lose_page_and_expect(struct wal_test *t, uint64_t file, uint64_t pos
     }
 }
 
-static void test_unreadable_page_in_a_record_costs_one_log(void **state)
+TEST(test_unreadable_page_in_a_record_costs_one_log)
 {
     wal_test_start(*state);
     append(*state, 1, WAL_TEST_ENTRY_BYTES);
@@ -101,14 +101,14 @@ static void test_unreadable_page_in_a_record_costs_one_log(void **state)
     lose_page_and_expect(*state, 1, PAGE, 1);
 }
 
-static void test_unreadable_page_after_the_frames_costs_nothing(void **state)
+TEST(test_unreadable_page_after_the_frames_costs_nothing)
 {
     wal_test_start(*state);
     wal_test_fill(*state, LOGS, 1);
     lose_page_and_expect(*state, 1, PAGE, 0);
 }
 
-static void test_unreadable_page_of_the_unused_next_file_costs_nothing(void **state)
+TEST(test_unreadable_page_of_the_unused_next_file_costs_nothing)
 {
     struct wal_test *t = *state;
 
@@ -120,7 +120,7 @@ static void test_unreadable_page_of_the_unused_next_file_costs_nothing(void **st
 }
 
 /* The journal does not know of the last frame yet, and nothing else is left of it. */
-static void test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal(void **state)
+TEST(test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal)
 {
     struct wal_test *t = *state;
 
@@ -135,7 +135,7 @@ static void test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal(v
 }
 
 /* The first replay leaves an entry in the page that the second one writes to. */
-static void test_replay_into_an_unreadable_page_costs_one_log(void **state)
+TEST(test_replay_into_an_unreadable_page_costs_one_log)
 {
     struct wal_test *t = *state;
 
@@ -154,7 +154,7 @@ static void test_replay_into_an_unreadable_page_costs_one_log(void **state)
     wal_test_check_log(t, 1);
 }
 
-static void test_file_without_a_readable_page_stops_the_start(void **state)
+TEST(test_file_without_a_readable_page_stops_the_start)
 {
     struct wal_test *t = *state;
 
@@ -164,21 +164,4 @@ static void test_file_without_a_readable_page_stops_the_start(void **state)
     for (uint64_t at = 0; at < WAL_TEST_FILE_BYTES; at += PAGE)
         assert_int_equal(sim_disk_make_unreadable(t->host, wal_path(1), at), 0);
     assert_int_equal(wal_test_try_start(t), ERR_IO);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_appends_never_write_a_part_of_a_page),
-        WAL_TEST(test_small_appends_without_a_wal_never_write_a_part_of_a_page),
-        WAL_TEST(test_next_write_restores_an_unreadable_last_page),
-        WAL_TEST(test_unreadable_page_in_a_record_costs_one_log),
-        WAL_TEST(test_unreadable_page_after_the_frames_costs_nothing),
-        WAL_TEST(test_unreadable_page_of_the_unused_next_file_costs_nothing),
-        WAL_TEST(test_unreadable_page_with_the_last_frame_is_not_the_end_of_the_wal),
-        WAL_TEST(test_replay_into_an_unreadable_page_costs_one_log),
-        WAL_TEST(test_file_without_a_readable_page_stops_the_start),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,10 +6,8 @@
 #include "node/storage/log/log_rewrite.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The log BUSY only fills the WAL, which makes the others relog. */
 enum { LOGS = 4, BUSY = LOGS, ROUNDS = 10, STEPS_MAX = 300, INDEX_MAX = 1 << 14, LARGE_BYTES = 9000 };
@@ -240,7 +238,9 @@ static void store_terms(struct wal_test *t)
     assert_true(journal_durable(t->journal) >= sequence);
 }
 
-static void test_durable_entries_survive_any_sequence(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_durable_entries_survive_any_sequence)
 {
     struct wal_test *t = *state;
 
@@ -257,11 +257,4 @@ static void test_durable_entries_survive_any_sequence(void **state)
             step(t);
         crash_and_check(t);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {WAL_TEST(test_durable_entries_survive_any_sequence)};
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,10 +5,8 @@
 #include "node/storage/log/log_internal.h"
 #include "node/storage/wal/wal_internal.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* The logs below BUSY are slow. One turn of appends to BUSY fills the whole WAL. */
 enum { BUSY = WAL_TEST_LOGS - 1, BUSY_BYTES = 3000, TURN = 256 };
@@ -36,7 +34,9 @@ static unsigned logs_with_files(struct wal_test *t)
 
 /* ---- pacing ---- */
 
-static void test_old_records_are_synced_evenly_within_the_budget(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_old_records_are_synced_evenly_within_the_budget)
 {
     struct wal_test *t = *state;
 
@@ -55,7 +55,7 @@ static void test_old_records_are_synced_evenly_within_the_budget(void **state)
     crash_and_check(t);
 }
 
-static void test_logs_too_large_to_relog_are_checkpointed_one_by_one(void **state)
+TEST(test_logs_too_large_to_relog_are_checkpointed_one_by_one)
 {
     struct wal_test *t = *state;
 
@@ -71,7 +71,7 @@ static void test_logs_too_large_to_relog_are_checkpointed_one_by_one(void **stat
     assert_int_equal(logs_with_files(t), WAL_TEST_LOGS);
 }
 
-static void test_few_logs_use_little_of_a_large_wal(void **state)
+TEST(test_few_logs_use_little_of_a_large_wal)
 {
     struct wal_test *t = *state;
 
@@ -86,7 +86,7 @@ static void test_few_logs_use_little_of_a_large_wal(void **state)
 
 /* ---- relogging ---- */
 
-static void test_slow_logs_beside_a_busy_one_need_no_file_and_no_frame(void **state)
+TEST(test_slow_logs_beside_a_busy_one_need_no_file_and_no_frame)
 {
     struct wal_test *t = *state;
 
@@ -105,7 +105,7 @@ static void test_slow_logs_beside_a_busy_one_need_no_file_and_no_frame(void **st
     assert_int_equal(log_active(t->logs[0].log)->header.created_ms, created_ms);
 }
 
-static void test_relogging_does_not_postpone_the_checkpoint_by_age(void **state)
+TEST(test_relogging_does_not_postpone_the_checkpoint_by_age)
 {
     struct wal_test *t = *state;
 
@@ -117,7 +117,7 @@ static void test_relogging_does_not_postpone_the_checkpoint_by_age(void **state)
     assert_int_equal(logs_with_files(t), 2);
 }
 
-static void test_log_with_written_unsynced_bytes_is_not_relogged(void **state)
+TEST(test_log_with_written_unsynced_bytes_is_not_relogged)
 {
     struct wal_test *t = *state;
 
@@ -137,7 +137,7 @@ static void on_range(struct log_range_req *req, int status)
     slice_unref(&req->bytes);
 }
 
-static void test_range_of_unwritten_entries_is_read_without_a_file(void **state)
+TEST(test_range_of_unwritten_entries_is_read_without_a_file)
 {
     struct wal_test *t = *state;
     struct log_range_req two = {0}, one = {0};
@@ -154,7 +154,7 @@ static void test_range_of_unwritten_entries_is_read_without_a_file(void **state)
 
 /* ---- logs without files ---- */
 
-static void test_core_whose_only_replica_is_in_the_wal_is_not_vacant(void **state)
+TEST(test_core_whose_only_replica_is_in_the_wal_is_not_vacant)
 {
     struct wal_test *t = *state;
 
@@ -178,7 +178,7 @@ static uint64_t count_corruptions(struct wal_test *t)
     return summary.corruptions;
 }
 
-static void test_inspector_tells_a_lost_directory_from_one_that_is_not_created_yet(void **state)
+TEST(test_inspector_tells_a_lost_directory_from_one_that_is_not_created_yet)
 {
     struct wal_test *t = *state;
 
@@ -232,14 +232,14 @@ static uint64_t last_byte(const struct wal_frame *frame)
     return wal_frame_bytes_position(frame) + frame->record_bytes - 1;
 }
 
-static void test_corrupt_original_with_an_intact_copy_costs_nothing(void **state)
+TEST(test_corrupt_original_with_an_intact_copy_costs_nothing)
 {
     (void)begin_relog(*state);
     corrupt_and_restart(*state, 1, wal_frame_bytes_position(&(struct wal_frame){.record_count = 2}));
     wal_test_check_logs(*state);
 }
 
-static void test_corrupt_copy_with_intact_originals_costs_nothing(void **state)
+TEST(test_corrupt_copy_with_intact_originals_costs_nothing)
 {
     struct wal_frame frame = begin_relog(*state);
 
@@ -247,7 +247,7 @@ static void test_corrupt_copy_with_intact_originals_costs_nothing(void **state)
     wal_test_check_logs(*state);
 }
 
-static void test_corrupt_copy_without_its_originals_costs_the_log(void **state)
+TEST(test_corrupt_copy_without_its_originals_costs_the_log)
 {
     struct wal_frame frame = begin_relog(*state);
 
@@ -257,7 +257,7 @@ static void test_corrupt_copy_without_its_originals_costs_the_log(void **state)
     wal_test_check_log(*state, 1);
 }
 
-static void test_failed_frame_leaves_the_pin(void **state)
+TEST(test_failed_frame_leaves_the_pin)
 {
     struct wal_test *t = *state;
 
@@ -269,7 +269,7 @@ static void test_failed_frame_leaves_the_pin(void **state)
     crash_and_check(t);
 }
 
-static void test_truncation_during_a_relog_voids_the_copy(void **state)
+TEST(test_truncation_during_a_relog_voids_the_copy)
 {
     struct wal_test *t = *state;
 
@@ -281,7 +281,7 @@ static void test_truncation_during_a_relog_voids_the_copy(void **state)
     assert_int_equal(log_last_term(t->logs[0].log), 2);
 }
 
-static void test_failed_log_is_restored_from_its_copy(void **state)
+TEST(test_failed_log_is_restored_from_its_copy)
 {
     struct wal_test *t = *state;
 
@@ -292,27 +292,4 @@ static void test_failed_log_is_restored_from_its_copy(void **state)
     assert_true(t->wal->state.first_file > 1);
     wal_test_open_log(t, 0);
     wal_test_check_logs(t);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_old_records_are_synced_evenly_within_the_budget),
-        WAL_TEST(test_logs_too_large_to_relog_are_checkpointed_one_by_one),
-        WAL_TEST(test_few_logs_use_little_of_a_large_wal),
-        WAL_TEST(test_slow_logs_beside_a_busy_one_need_no_file_and_no_frame),
-        WAL_TEST(test_relogging_does_not_postpone_the_checkpoint_by_age),
-        WAL_TEST(test_log_with_written_unsynced_bytes_is_not_relogged),
-        WAL_TEST(test_range_of_unwritten_entries_is_read_without_a_file),
-        WAL_TEST(test_core_whose_only_replica_is_in_the_wal_is_not_vacant),
-        WAL_TEST(test_inspector_tells_a_lost_directory_from_one_that_is_not_created_yet),
-        WAL_TEST(test_corrupt_original_with_an_intact_copy_costs_nothing),
-        WAL_TEST(test_corrupt_copy_with_intact_originals_costs_nothing),
-        WAL_TEST(test_corrupt_copy_without_its_originals_costs_the_log),
-        WAL_TEST(test_failed_frame_leaves_the_pin),
-        WAL_TEST(test_truncation_during_a_relog_voids_the_copy),
-        WAL_TEST(test_failed_log_is_restored_from_its_copy),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

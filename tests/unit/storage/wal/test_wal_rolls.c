@@ -6,10 +6,8 @@
 #include "proto/util/memory.h"
 #include "tests/unit/storage/helper_faults.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define DIRECTORY     "/data/groups/0000000000000001"
 #define FIRST_SEGMENT DIRECTORY "/00000000000000000001.log"
@@ -87,7 +85,9 @@ static void crash_and_check(struct wal_test *t)
 
 /* ---- counts ---- */
 
-static void test_appends_pass_the_stalled_rolls_and_trims_of_their_log(void **state)
+TEST_FIXTURE(wal_test_create, wal_test_destroy);
+
+TEST(test_appends_pass_the_stalled_rolls_and_trims_of_their_log)
 {
     struct wal_test *t = *state;
     struct log *log = start(t);
@@ -112,7 +112,7 @@ static void test_appends_pass_the_stalled_rolls_and_trims_of_their_log(void **st
     assert_int_equal(segments(t), 1);
 }
 
-static void test_logs_that_roll_together_take_turns_and_are_replayed(void **state)
+TEST(test_logs_that_roll_together_take_turns_and_are_replayed)
 {
     struct wal_test *t = *state;
 
@@ -127,7 +127,7 @@ static void test_logs_that_roll_together_take_turns_and_are_replayed(void **stat
     crash_and_check(t);
 }
 
-static void test_roll_and_trim_take_five_syncs(void **state)
+TEST(test_roll_and_trim_take_five_syncs)
 {
     struct wal_test *t = *state;
     struct log *log = start(t);
@@ -144,7 +144,7 @@ static void test_roll_and_trim_take_five_syncs(void **state)
     assert_int_equal(wal_test_count_files(t, DIRECTORY, FORMAT_SYNCED_NAME), 1);
 }
 
-static void test_write_behind_makes_one_call_of_each_kind(void **state)
+TEST(test_write_behind_makes_one_call_of_each_kind)
 {
     enum { ROUNDS = 5, APPENDS = 500 }; /* More than twice as many as pwritev accepts. */
     struct wal_test *t = *state;
@@ -208,7 +208,7 @@ static struct log *queue_swap(struct wal_test *t, int *status)
     return log;
 }
 
-static void test_append_passes_a_swap_and_the_replay_keeps_its_result(void **state)
+TEST(test_append_passes_a_swap_and_the_replay_keeps_its_result)
 {
     struct wal_test *t = *state;
     int status;
@@ -220,7 +220,7 @@ static void test_append_passes_a_swap_and_the_replay_keeps_its_result(void **sta
     assert_int_equal(segments(t), 2);
 }
 
-static void test_queued_swap_ends_when_its_log_fails(void **state)
+TEST(test_queued_swap_ends_when_its_log_fails)
 {
     struct wal_test *t = *state;
     int status;
@@ -232,7 +232,7 @@ static void test_queued_swap_ends_when_its_log_fails(void **state)
 
 /* ---- failures ---- */
 
-static void test_trim_overtakes_a_roll_that_waits_for_space(void **state)
+TEST(test_trim_overtakes_a_roll_that_waits_for_space)
 {
     struct wal_test *t = *state;
     struct log *log = start(t);
@@ -250,7 +250,7 @@ static void test_trim_overtakes_a_roll_that_waits_for_space(void **state)
     crash_and_check(t);
 }
 
-static void test_trim_keeps_a_sealed_segment_until_its_successor_exists(void **state)
+TEST(test_trim_keeps_a_sealed_segment_until_its_successor_exists)
 {
     struct wal_test *t = *state;
     struct log *log = start(t);
@@ -267,7 +267,7 @@ static void test_trim_keeps_a_sealed_segment_until_its_successor_exists(void **s
     crash_and_check(t);
 }
 
-static void test_log_whose_roll_fails_is_restored_from_the_wal(void **state)
+TEST(test_log_whose_roll_fails_is_restored_from_the_wal)
 {
     struct wal_test *t = *state;
 
@@ -285,7 +285,7 @@ static void test_log_whose_roll_fails_is_restored_from_the_wal(void **state)
     crash_and_check(t);
 }
 
-static void test_truncation_whose_sync_failed_is_durable_after_recovery(void **state)
+TEST(test_truncation_whose_sync_failed_is_durable_after_recovery)
 {
     struct wal_test *t = *state;
 
@@ -344,7 +344,7 @@ static void damage_record_before_roll(struct wal_test *t, uint64_t wait_ns)
     wal_test_start(t);
 }
 
-static void test_torn_record_before_a_roll_is_not_corruption(void **state)
+TEST(test_torn_record_before_a_roll_is_not_corruption)
 {
     struct wal_test *t = *state;
 
@@ -354,7 +354,7 @@ static void test_torn_record_before_a_roll_is_not_corruption(void **state)
 }
 
 /* Random faults tear such a frame too rarely for `sim --sabotage`. */
-static void test_sabotaged_replay_takes_a_torn_roll_for_corruption(void **state)
+TEST(test_sabotaged_replay_takes_a_torn_roll_for_corruption)
 {
     struct wal_test *t = *state;
 
@@ -363,13 +363,13 @@ static void test_sabotaged_replay_takes_a_torn_roll_for_corruption(void **state)
     assert_true(wal_test_is_corrupt(t, 0));
 }
 
-static void test_invalid_synced_record_before_a_roll_is_corruption(void **state)
+TEST(test_invalid_synced_record_before_a_roll_is_corruption)
 {
     damage_record_before_roll(*state, 3 * NS_PER_S);
     assert_true(wal_test_is_corrupt(*state, 0));
 }
 
-static void test_corrupt_log_knows_its_end_in_a_replayed_segment(void **state)
+TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment)
 {
     struct wal_test *t = *state;
 
@@ -389,7 +389,7 @@ static void test_corrupt_log_knows_its_end_in_a_replayed_segment(void **state)
 /* ---- the segments that the replay creates ---- */
 
 /* Log 0 has only its first segment. Log 1 rolls within a term, and log 2 at the start of one. */
-static void test_replayed_segment_keeps_its_age(void **state)
+TEST(test_replayed_segment_keeps_its_age)
 {
     enum { LOGS = 3, SEGMENT_MS = 3600 * 1000 };
     struct wal_test *t = *state;
@@ -439,7 +439,7 @@ static void expect_synced(struct wal_client *client, int status)
 }
 
 /* If the first replay created segment 1, the second would also create its successor. */
-static void test_replay_of_records_out_of_order_is_repeatable(void **state)
+TEST(test_replay_of_records_out_of_order_is_repeatable)
 {
     static const struct wal_client_callbacks callbacks = {.collect = add_records_out_of_order,
                                                           .synced = expect_synced};
@@ -474,7 +474,7 @@ static void replay(void *data)
 }
 
 /* All syncs take equally long, so the crashes hit each one several times. Some also interrupt the replay. */
-static void test_crash_at_any_step_of_rolls_and_trims_loses_nothing(void **state)
+TEST(test_crash_at_any_step_of_rolls_and_trims_loses_nothing)
 {
     enum { STEPS_PER_SYNC = 6 };
     struct wal_test *t = *state;
@@ -502,29 +502,4 @@ static void test_crash_at_any_step_of_rolls_and_trims_loses_nothing(void **state
         restart_and_check(t);
         crash_and_check(t);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        WAL_TEST(test_appends_pass_the_stalled_rolls_and_trims_of_their_log),
-        WAL_TEST(test_logs_that_roll_together_take_turns_and_are_replayed),
-        WAL_TEST(test_roll_and_trim_take_five_syncs),
-        WAL_TEST(test_write_behind_makes_one_call_of_each_kind),
-        WAL_TEST(test_append_passes_a_swap_and_the_replay_keeps_its_result),
-        WAL_TEST(test_queued_swap_ends_when_its_log_fails),
-        WAL_TEST(test_trim_overtakes_a_roll_that_waits_for_space),
-        WAL_TEST(test_trim_keeps_a_sealed_segment_until_its_successor_exists),
-        WAL_TEST(test_log_whose_roll_fails_is_restored_from_the_wal),
-        WAL_TEST(test_truncation_whose_sync_failed_is_durable_after_recovery),
-        WAL_TEST(test_torn_record_before_a_roll_is_not_corruption),
-        WAL_TEST(test_sabotaged_replay_takes_a_torn_roll_for_corruption),
-        WAL_TEST(test_invalid_synced_record_before_a_roll_is_corruption),
-        WAL_TEST(test_corrupt_log_knows_its_end_in_a_replayed_segment),
-        WAL_TEST(test_replayed_segment_keeps_its_age),
-        WAL_TEST(test_replay_of_records_out_of_order_is_repeatable),
-        WAL_TEST(test_crash_at_any_step_of_rolls_and_trims_loses_nothing),
-    };
-
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

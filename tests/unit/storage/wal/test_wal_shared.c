@@ -6,10 +6,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_disk.h"
 #include "tests/unit/storage/helper_wal.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { CORES = 3, LOGS = 4 };
 static const char shared_path[] = "/data/" WAL_SHARED_NAME;
@@ -38,6 +36,8 @@ static int tear_down(void **state)
     shared = NULL;
     return wal_test_destroy(state);
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static void start_core(unsigned k)
 {
@@ -101,9 +101,8 @@ static uint64_t shared_bytes(void)
     return size;
 }
 
-static void test_regions_are_recycled_and_survive_power_losses(void **state)
+TEST(test_regions_are_recycled_and_survive_power_losses)
 {
-    (void)state;
     start_process(CORES, CORES);
     for (unsigned i = 0; i < 2; i++) {
         fill(CORES, 550);
@@ -125,9 +124,8 @@ static void accept_survivors(unsigned count)
         }
 }
 
-static void test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledged(void **state)
+TEST(test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledged)
 {
-    (void)state;
     start_process(CORES, CORES);
     for (unsigned i = 0; i < 8; i++) {
         fill(CORES, (unsigned)sim_random(cores[0].sim, 14));
@@ -159,9 +157,8 @@ static void fail_on_completion(struct env_work *job)
     fail();
 }
 
-static void test_region_survives_although_the_job_that_created_the_file_never_ends(void **state)
+TEST(test_region_survives_although_the_job_that_created_the_file_never_ends)
 {
-    (void)state;
     cores[0].env = sim_host_env(host) != NULL ? sim_host_env(host) : sim_host_restart(host);
     assert_int_equal(env_dir_create(cores[0].env, "/data"), 0);
     assert_int_equal(env_dir_sync(cores[0].env, "/"), 0);
@@ -183,9 +180,8 @@ static void test_region_survives_although_the_job_that_created_the_file_never_en
     }
 }
 
-static void test_core_that_starts_late_finds_its_regions_intact(void **state)
+TEST(test_core_that_starts_late_finds_its_regions_intact)
 {
-    (void)state;
     start_process(CORES, CORES);
     fill(CORES, 100);
     sim_host_crash(host);
@@ -195,9 +191,8 @@ static void test_core_that_starts_late_finds_its_regions_intact(void **state)
     check(CORES);
 }
 
-static void test_replay_works_after_the_number_of_cores_has_changed(void **state)
+TEST(test_replay_works_after_the_number_of_cores_has_changed)
 {
-    (void)state;
     start_process(1, 1);
     fill(1, 50);
     crash_and_check(2);
@@ -217,9 +212,8 @@ static void test_replay_works_after_the_number_of_cores_has_changed(void **state
 }
 
 /* A core that the address book did not list at the start has a WAL of plain files. */
-static void test_single_core_removes_a_shared_file_without_pointers(void **state)
+TEST(test_single_core_removes_a_shared_file_without_pointers)
 {
-    (void)state;
     start_process(2, 2);
     fill(2, 50);
     crash_and_check(1);
@@ -233,9 +227,8 @@ static void test_single_core_removes_a_shared_file_without_pointers(void **state
     assert_int_equal(shared_bytes(), 0);
 }
 
-static void test_last_clean_stop_removes_the_shared_file(void **state)
+TEST(test_last_clean_stop_removes_the_shared_file)
 {
-    (void)state;
     start_process(2, 2);
     fill(2, 50);
     wal_test_stop(&cores[0]);
@@ -247,9 +240,8 @@ static void test_last_clean_stop_removes_the_shared_file(void **state)
     crash_and_check(2);
 }
 
-static void test_failed_sync_fails_its_core_and_loses_nothing_acknowledged(void **state)
+TEST(test_failed_sync_fails_its_core_and_loses_nothing_acknowledged)
 {
-    (void)state;
     start_process(2, 2);
     fill(2, 2);
     sim_disk_latency(host, 10 * NS_PER_MS, 10 * NS_PER_MS);
@@ -267,9 +259,8 @@ static void test_failed_sync_fails_its_core_and_loses_nothing_acknowledged(void 
     check(2);
 }
 
-static void test_full_thin_disk_acknowledges_nothing_and_the_wal_resumes(void **state)
+TEST(test_full_thin_disk_acknowledges_nothing_and_the_wal_resumes)
 {
-    (void)state;
     start_process(2, 2);
     fill(2, 20);
     sim_disk_thin(host, true);
@@ -293,11 +284,10 @@ static void test_full_thin_disk_acknowledges_nothing_and_the_wal_resumes(void **
     check(2);
 }
 
-static void test_corrupt_pointer_costs_only_its_core(void **state)
+TEST(test_corrupt_pointer_costs_only_its_core)
 {
     char path[FORMAT_PATH_MAX];
 
-    (void)state;
     start_process(2, 2);
     fill(2, 50);
     sim_host_crash(host);
@@ -311,9 +301,8 @@ static void test_corrupt_pointer_costs_only_its_core(void **state)
 }
 
 /* The journals do not know of these frames yet, so only the missing region reveals their loss. */
-static void test_lost_shared_file_is_noticed_by_a_core_that_starts_late(void **state)
+TEST(test_lost_shared_file_is_noticed_by_a_core_that_starts_late)
 {
-    (void)state;
     start_process(2, 2);
     fill(2, 2);
     sim_host_crash(host);
@@ -328,11 +317,10 @@ static void test_lost_shared_file_is_noticed_by_a_core_that_starts_late(void **s
     assert_true(wal_test_is_corrupt(&cores[1], 0));
 }
 
-static void test_lazy_flushes_of_the_journals_do_not_coincide(void **state)
+TEST(test_lazy_flushes_of_the_journals_do_not_coincide)
 {
     uint64_t flushed_ms[CORES] = {0}, sequences[CORES];
 
-    (void)state;
     start_process(CORES, CORES);
     sim_run_for(cores[0].sim, 3 * NS_PER_S);
     for (unsigned k = 0; k < CORES; k++) {
@@ -352,12 +340,11 @@ static void test_lazy_flushes_of_the_journals_do_not_coincide(void **state)
     }
 }
 
-static void test_inspection_reads_regions(void **state)
+TEST(test_inspection_reads_regions)
 {
     static const char *const paths[] = {"/data/cores/1", "/data/cores/1/wal/"};
     static const struct inspect_callbacks callbacks;
 
-    (void)state;
     start_process(2, 2);
     fill(2, 50);
     for (unsigned i = 0; i < 2; i++) {
@@ -366,25 +353,4 @@ static void test_inspection_reads_regions(void **state)
         assert_int_equal(inspect_path(cores[1].env, paths[i], &callbacks, NULL, &summary, &error), 0);
         assert_int_equal(summary.wal_records, 50 * LOGS);
     }
-}
-
-int main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-    const struct CMUnitTest tests[] = {
-        TEST(test_regions_are_recycled_and_survive_power_losses),
-        TEST(test_power_loss_during_frames_of_all_cores_loses_nothing_acknowledged),
-        TEST(test_region_survives_although_the_job_that_created_the_file_never_ends),
-        TEST(test_core_that_starts_late_finds_its_regions_intact),
-        TEST(test_replay_works_after_the_number_of_cores_has_changed),
-        TEST(test_single_core_removes_a_shared_file_without_pointers),
-        TEST(test_last_clean_stop_removes_the_shared_file),
-        TEST(test_failed_sync_fails_its_core_and_loses_nothing_acknowledged),
-        TEST(test_full_thin_disk_acknowledges_nothing_and_the_wal_resumes),
-        TEST(test_corrupt_pointer_costs_only_its_core),
-        TEST(test_lost_shared_file_is_noticed_by_a_core_that_starts_late),
-        TEST(test_lazy_flushes_of_the_journals_do_not_coincide),
-        TEST(test_inspection_reads_regions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,12 +2,10 @@
 #include "tests/unit/seed.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/permissions/rights.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { RULES_MAX = 96 };
 

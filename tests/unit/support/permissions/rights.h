@@ -46,6 +46,5 @@ void check_is_documented(const char *name);
 /* A cmocka fixture with a struct access_node in *state. */
 int rights_set_up(void **state);
 int rights_tear_down(void **state);
-#define RIGHTS_TEST(name) cmocka_unit_test_setup_teardown(name, rights_set_up, rights_tear_down)
 
 #endif

@@ -6,12 +6,10 @@
 #include "proto/schema/client_queues.pb-c.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { ARENA_BYTES = 1 << 20 };
 

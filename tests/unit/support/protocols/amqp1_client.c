@@ -1,8 +1,6 @@
 #include "tests/unit/support/protocols/amqp1_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { READ_BYTES = 64 * 1024 };
 

@@ -1,11 +1,9 @@
 /* Implements the AMQP test client. */
 #include "tests/unit/support/protocols/amqp_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { SPACE_SIZE = 64 * 1024, FRAME_MAX = 131072 };
 

@@ -4,13 +4,12 @@
 #include "proto/kafka/tables.h"
 #include "tests/unit/support/message_text.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { WAIT_MS = 20000, SPACE_SIZE = 64 * 1024, ARENA_LIMIT = 16 * 1024 * 1024, LENGTH_SIZE = 4 };
 

@@ -1,10 +1,8 @@
 /* Implements the fixture of one node and a connected Kafka client. */
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/protocols/kafka_node.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { READY_MS = 20000 };
 

@@ -3,13 +3,12 @@
 #include "proto/batch.h"
 #include "proto/error.h"
 #include "tests/unit/support/protocols/sasl_client.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 /* ---- connection ---- */
 

@@ -2,12 +2,11 @@
 #include "tests/unit/support/protocols/nats_client.h"
 #include "node/app/node_internal.h"
 #include "node/frontend/common/connection.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { READ_SIZE = 64 * 1024, NATS_PORT = 4222 };
 

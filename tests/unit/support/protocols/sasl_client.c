@@ -2,14 +2,12 @@
 #include "proto/security/base64.h"
 #include "tests/unit/support/protocols/sasl_client.h"
 #include <inttypes.h>
-#include <setjmp.h>
 #include <sodium.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 static void fill_random(void *out, size_t size)
 {

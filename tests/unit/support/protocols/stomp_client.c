@@ -1,9 +1,8 @@
 #include "tests/unit/support/protocols/stomp_client.h"
-#include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 enum { STOMP_PORT = 61613, READ_SIZE = 65536 };
 

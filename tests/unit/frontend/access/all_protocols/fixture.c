@@ -401,10 +401,9 @@ static void configure(struct node_config *config)
     strcpy(config->webhook_hosts, "hooks.test");
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
     static struct http_client endpoints = {on_post, on_post_stopped};
-    (void)state;
     memset(readers, 0, sizeof readers);
     arena_init(&arena, 1 << 20);
     access_node_open(&node, unit_seed(), configure);
@@ -440,9 +439,8 @@ void close_reader(struct subscriber *r)
     bytes_close(&r->posted);
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     for (size_t i = 0; i < PATHS_MAX; i++)
         close_reader(&readers[i]);
     client_close(&alice);

@@ -12,10 +12,8 @@
 #include "tests/unit/support/protocols/sasl_client.h"
 #include "tests/unit/support/protocols/sqs_client.h"
 #include "tests/unit/support/protocols/stomp_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
@@ -79,8 +77,6 @@ struct path {
 
 #define REPLACE_ALICE                                                                                        \
     "!deleteUser {'user':'alice'};!createUser {'name':'alice','password':'another password'};"
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 extern struct access_node node;
 extern struct client alice;

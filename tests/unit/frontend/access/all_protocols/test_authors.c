@@ -6,10 +6,11 @@
 #include "tests/unit/frontend/access/all_protocols/fixture.h"
 #include "tests/unit/monitoring_of.h"
 
-static void test_subscription_of_another_user_needs_the_source_too(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_subscription_of_another_user_needs_the_source_too)
 {
     static const struct path shared[] = {{"", stomp, "/topic/news\ndurable:true"}, {"", pulsar, "s"}};
-    (void)state;
     for (size_t i = 0; i < COUNT(shared); i++) {
         consumer = LOCAL_NODES_ADMIN;
         open_path(i, &shared[i]);
@@ -38,12 +39,11 @@ static size_t count_messages(const char *queue)
     return count;
 }
 
-static void test_worker_needs_no_right_on_a_source_that_another_user_has_chosen(void **state)
+TEST(test_worker_needs_no_right_on_a_source_that_another_user_has_chosen)
 {
     static const struct path bound = {"", native, RECEIVE("own#"),
                                       .setup = "!" MAKE("own#", "") "!" BIND("amq.topic", "own#")},
                              attached = {"", native, RECEIVE("own#"), .setup = "!" ATTACHED};
-    (void)state;
     open_path(0, &bound);
     open_path(1, &attached);
     revoke_sources();
@@ -53,9 +53,8 @@ static void test_worker_needs_no_right_on_a_source_that_another_user_has_chosen(
     assert_int_equal(client_run(&alice, NULL, "browseQueue", "{'queue':'own1'}"), ERR_QUEUE_DENIED);
 }
 
-static void test_routes_of_a_user_who_has_left_still_serve_the_others(void **state)
+TEST(test_routes_of_a_user_who_has_left_still_serve_the_others)
 {
-    (void)state;
     run(&readers[0], CHAINED);
     run(&readers[1], BOUND("'ttl':'1ms'"));
     access_node_delete_rules(&node, NULL);
@@ -80,10 +79,9 @@ static void expect_withheld_alert(void)
     assert_int_equal(count, 1);
 }
 
-static void test_administrator_takes_over_definitions_with_their_messages(void **state)
+TEST(test_administrator_takes_over_definitions_with_their_messages)
 {
     static const struct path hook = {"", .setup = BOUND(WEBHOOK)};
-    (void)state;
     open_path(0, &hook);
     run(&readers[1], BOUND(""));
     for (int i = 0; i < 20; i++) /* The check of so many bindings is cached. */
@@ -115,10 +113,9 @@ static void test_administrator_takes_over_definitions_with_their_messages(void *
 }
 
 /* A subject is a part of its message: it contains the key of a key-value entry, for example. */
-static void test_log_of_the_api_omits_the_subject_of_a_withheld_message(void **state)
+TEST(test_log_of_the_api_omits_the_subject_of_a_withheld_message)
 {
     json_t *log;
-    (void)state;
     run(readers, "createTopic {'name':'own#','partitions':1,'settings':{'subjects':'news.a'}};");
     revoke_sources();
     send_secret();
@@ -134,11 +131,10 @@ static void test_log_of_the_api_omits_the_subject_of_a_withheld_message(void **s
     "putPolicy {'policy':'p','apply_to':'all','pattern':'given0|amq.topic','settings':"                      \
     "{'alternate':'own0','ttl':'1ms','dead-letter-queue':'own0'}};"
 
-static void test_policy_does_not_forward_to_its_former_author(void **state)
+TEST(test_policy_does_not_forward_to_its_former_author)
 {
     static const struct acl all[] = {{ACL_QUEUE, ACL_LITERAL, "*", "User:alice", "*", ACL_ALL, ACL_ALLOW},
                                      {ACL_EXCHANGE, ACL_LITERAL, "*", "User:alice", "*", ACL_ALL, ACL_ALLOW}};
-    (void)state;
     access_node_add_rules(&node, all, COUNT(all));
     run(readers, GIVEN BEHIND_EXCHANGE POLICY);
     for (int round = 0; round < 2; round++) {
@@ -178,9 +174,8 @@ static void demote(void)
     run(readers, "!unassignRole {'role':'admin','user':'alice'};");
 }
 
-static void test_routes_of_an_administrator_stop_at_its_demotion(void **state)
+TEST(test_routes_of_an_administrator_stop_at_its_demotion)
 {
-    (void)state;
     revoke_sources();
     access_node_add_rule(&node, acl_membership("User:alice", "admin"));
     expect_routes_to_stop(demote);
@@ -193,9 +188,8 @@ static void use_token_with(const char *role)
         &LIST_ITEM(node.cluster.nodes[0]->server.connections.prev, struct connection, node)->session, role);
 }
 
-static void test_denial_of_the_author_overrides_the_role_of_its_token(void **state)
+TEST(test_denial_of_the_author_overrides_the_role_of_its_token)
 {
-    (void)state;
     use_token_with("admin");
     expect_routes_to_stop(deny_sources);
 }
@@ -205,19 +199,17 @@ static void delete_role(void)
     run(readers, "!deleteRole {'role':'team'};");
 }
 
-static void test_routes_stop_when_the_role_of_a_token_loses_its_rights(void **state)
+TEST(test_routes_stop_when_the_role_of_a_token_loses_its_rights)
 {
     static const struct acl team[] = {{ACL_QUEUE, ACL_LITERAL, "*", "Role:team", "*", ACL_ALL, ACL_ALLOW},
                                       {ACL_EXCHANGE, ACL_LITERAL, "*", "Role:team", "*", ACL_ALL, ACL_ALLOW}};
-    (void)state;
     access_node_add_rules(&node, team, COUNT(team));
     use_token_with("team");
     expect_routes_to_stop(delete_role);
 }
 
-static void test_policy_of_an_administrator_needs_no_right_on_its_sources(void **state)
+TEST(test_policy_of_an_administrator_needs_no_right_on_its_sources)
 {
-    (void)state;
     revoke_sources();
     access_node_add_rule(&node, alice_may(ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME));
     run(readers, GIVEN BEHIND_EXCHANGE POLICY PUBLISH("amq.topic", "news") PUBLISH("amq.topic", "other"));
@@ -225,7 +217,7 @@ static void test_policy_of_an_administrator_needs_no_right_on_its_sources(void *
     assert_int_equal(count_messages("own0"), 2);
 }
 
-static void test_operator_is_no_administrator_of_definitions(void **state)
+TEST(test_operator_is_no_administrator_of_definitions)
 {
     access_node_add_rule(&node, acl_membership("User:alice", "operator"));
     open_path(1, &subscribed);
@@ -235,12 +227,11 @@ static void test_operator_is_no_administrator_of_definitions(void **state)
     assert_int_equal(count_messages("own1"), 1);
 }
 
-static void test_routes_of_a_deleted_administrator_still_reach_public_targets(void **state)
+TEST(test_routes_of_a_deleted_administrator_still_reach_public_targets)
 {
     static const struct acl public[] = {
         {ACL_EXCHANGE, ACL_PREFIXED, "own", "User:*", "*", ACL_WRITE, ACL_ALLOW},
         {ACL_QUEUE, ACL_PREFIXED, "own1.", "User:*", "*", ACL_READ, ACL_ALLOW}};
-    (void)state;
     access_node_delete_rules(&node, NULL);
     access_node_add_rules(&node, public, COUNT(public));
     access_node_add_rule(&node, acl_membership("User:alice", "admin"));
@@ -255,12 +246,11 @@ static void test_routes_of_a_deleted_administrator_still_reach_public_targets(vo
     }
 }
 
-static void test_delegate_does_not_read_a_lost_source_through_its_users(void **state)
+TEST(test_delegate_does_not_read_a_lost_source_through_its_users)
 {
     static const struct acl delegation = {ACL_SCOPE, ACL_LITERAL, "own",    "User:alice",
                                           "*",       ACL_ALTER,   ACL_ALLOW};
     struct session user;
-    (void)state;
     access_node_add_rule(&node, delegation);
     run(&readers[0], BOUND(""));
     run(&readers[1], ATTACHED "createAcls {'rules':[{'principal':'User:own.app','operation':'read',"
@@ -277,9 +267,8 @@ static void test_delegate_does_not_read_a_lost_source_through_its_users(void **s
     }
 }
 
-static void test_move_task_ends_with_its_user(void **state)
+TEST(test_move_task_ends_with_its_user)
 {
-    (void)state;
     for (int i = 0; i < 6; i++)
         run(readers, "publishToQueue {'queue':'given','value':'v'};");
     run(readers,
@@ -290,11 +279,10 @@ static void test_move_task_ends_with_its_user(void **state)
     assert_int_equal(count_messages("own") + count_messages("given"), 6);
 }
 
-static void test_temporary_topic_has_no_other_address(void **state)
+TEST(test_temporary_topic_has_no_other_address)
 {
     static const struct path owner = {"", stomp, "/temp-topic/t"};
     json_t *bindings;
-    (void)state;
     struct subscriber *r = open_path(0, &owner);
     pass_ms(500);
     assert_int_equal(client_run(&node.admin, &bindings, "listBindings", "{'source':'amq.direct'}"), 0);
@@ -317,26 +305,4 @@ static void test_temporary_topic_has_no_other_address(void **state)
     pass_ms(500);
     run(r, PUBLISH("amq.direct", "~") PUBLISH("amq.direct", "other"));
     assert_int_equal(count_messages("own0"), 1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_subscription_of_another_user_needs_the_source_too),
-        TEST(test_worker_needs_no_right_on_a_source_that_another_user_has_chosen),
-        TEST(test_routes_of_a_user_who_has_left_still_serve_the_others),
-        TEST(test_administrator_takes_over_definitions_with_their_messages),
-        TEST(test_log_of_the_api_omits_the_subject_of_a_withheld_message),
-        TEST(test_policy_does_not_forward_to_its_former_author),
-        TEST(test_routes_of_an_administrator_stop_at_its_demotion),
-        TEST(test_denial_of_the_author_overrides_the_role_of_its_token),
-        TEST(test_routes_stop_when_the_role_of_a_token_loses_its_rights),
-        TEST(test_policy_of_an_administrator_needs_no_right_on_its_sources),
-        TEST(test_operator_is_no_administrator_of_definitions),
-        TEST(test_routes_of_a_deleted_administrator_still_reach_public_targets),
-        TEST(test_delegate_does_not_read_a_lost_source_through_its_users),
-        TEST(test_move_task_ends_with_its_user),
-        TEST(test_temporary_topic_has_no_other_address),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

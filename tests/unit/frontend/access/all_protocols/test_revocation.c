@@ -135,9 +135,10 @@ static bool polls_with_certificate(const struct path *path)
     return path->send == sqs && path->before[0] == '{';
 }
 
-static void test_every_path_delivers_after_an_unrelated_change(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_every_path_delivers_after_an_unrelated_change)
 {
-    (void)state;
     open_paths();
     run(readers, "!deleteUser {'user':'bob'};");
     assert_int_equal(count_failures(is_any), 0);
@@ -150,10 +151,9 @@ static bool compares_names_exactly(const struct path *path)
            path->send == amqp1 || path->send == sqs || path->send == pulsar;
 }
 
-static void test_no_path_delivers_a_header_that_its_receiver_would_trust(void **state)
+TEST(test_no_path_delivers_a_header_that_its_receiver_would_trust)
 {
     unsigned carriers = 0;
-    (void)state;
     open_paths();
     assert_int_equal(count_failures(is_any), 0);
     for (size_t i = 0; i < COUNT(paths); i++) {
@@ -164,25 +164,22 @@ static void test_no_path_delivers_a_header_that_its_receiver_would_trust(void **
     assert_int_not_equal(carriers, 0);
 }
 
-static void test_no_path_delivers_after_a_denial_of_its_source(void **state)
+TEST(test_no_path_delivers_after_a_denial_of_its_source)
 {
-    (void)state;
     open_paths();
     deny_sources();
     assert_int_equal(count_failures(needs_no_source), 0);
 }
 
-static void test_no_path_delivers_after_a_denial_of_the_users_scope(void **state)
+TEST(test_no_path_delivers_after_a_denial_of_the_users_scope)
 {
-    (void)state;
     open_paths();
     deny_sources_to("User:Scope:ali");
     assert_int_equal(count_failures(needs_no_source), 0);
 }
 
-static void test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope(void **state)
+TEST(test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope)
 {
-    (void)state;
     access_node_add_rule(
         &node, (struct acl){ACL_SCOPE, ACL_LITERAL, "team.", "User:alice", "*", ACL_ALTER, ACL_ALLOW});
     open_paths();
@@ -190,25 +187,22 @@ static void test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope(void
     assert_int_equal(count_failures(needs_no_source), 0);
 }
 
-static void test_every_path_delivers_after_a_denial_of_another_scope(void **state)
+TEST(test_every_path_delivers_after_a_denial_of_another_scope)
 {
-    (void)state;
     open_paths();
     deny_sources_to("User:Scope:bo");
     assert_int_equal(count_failures(is_any), 0);
 }
 
-static void test_no_path_delivers_after_the_rules_for_its_source_are_deleted(void **state)
+TEST(test_no_path_delivers_after_the_rules_for_its_source_are_deleted)
 {
-    (void)state;
     open_paths();
     revoke_sources();
     assert_int_equal(count_failures(needs_no_source), 0);
 }
 
-static void test_no_path_delivers_after_a_denial_of_all_queues(void **state)
+TEST(test_no_path_delivers_after_a_denial_of_all_queues)
 {
-    (void)state;
     open_paths();
     revoke_sources();
     access_node_add_rule(&node,
@@ -216,17 +210,15 @@ static void test_no_path_delivers_after_a_denial_of_all_queues(void **state)
     assert_int_equal(count_failures(NULL), 0);
 }
 
-static void test_no_path_delivers_after_the_user_is_deleted_and_created_again(void **state)
+TEST(test_no_path_delivers_after_the_user_is_deleted_and_created_again)
 {
-    (void)state;
     open_paths();
     run(readers, REPLACE_ALICE);
     assert_int_equal(count_failures(polls_with_certificate), 0);
 }
 
-static void test_sabotage_is_detected(void **state)
+TEST(test_sabotage_is_detected)
 {
-    (void)state;
     if (!SABOTAGE_IS_BUILT)
         return;
     open_paths();
@@ -275,9 +267,8 @@ static void check_operations(const char *table, const struct api_dialect *dialec
         check_request(table, o->id, dialect == &api_v1 && (o->messages != NULL || o->is_stream));
 }
 
-static void test_every_request_type_is_classified(void **state)
+TEST(test_every_request_type_is_classified)
 {
-    (void)state;
     const struct node_config *config = &node.cluster.configs[0];
     for (unsigned i = 0; i < config->protocols->count; i++)
         check_request("frontends", config->protocols->items[i]->name, false);
@@ -305,22 +296,4 @@ static void test_every_request_type_is_classified(void **state)
     check_operations("registry", &confluent_dialect);
     check_operations("management", &management_dialect);
     assert_int_equal(unclassified, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_every_path_delivers_after_an_unrelated_change),
-        TEST(test_no_path_delivers_a_header_that_its_receiver_would_trust),
-        TEST(test_no_path_delivers_after_a_denial_of_its_source),
-        TEST(test_no_path_delivers_after_a_denial_of_the_users_scope),
-        TEST(test_no_path_delivers_to_a_delegate_after_a_denial_of_its_scope),
-        TEST(test_every_path_delivers_after_a_denial_of_another_scope),
-        TEST(test_no_path_delivers_after_the_rules_for_its_source_are_deleted),
-        TEST(test_no_path_delivers_after_a_denial_of_all_queues),
-        TEST(test_no_path_delivers_after_the_user_is_deleted_and_created_again),
-        TEST(test_sabotage_is_detected),
-        TEST(test_every_request_type_is_classified),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -94,11 +94,12 @@ static void allow_bob(enum acl_operation operation, enum acl_resource resource, 
 
 /* ---- the list ---- */
 
-static void test_topic_lists_every_way_that_its_records_take(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_topic_lists_every_way_that_its_records_take)
 {
     static const struct path consumer_of_stream = {"", nats, CONSUMER("'deliver_subject':'own.push'")},
                              subscription = {"", pulsar, "s"};
-    (void)state;
     run(readers, "putExchange {'exchange':'own.x','type':'direct','alternate':'own.rest'};"
                  "putExchange {'exchange':'own.rest','type':'fanout'};"
                  "bind {'exchange':'own.rest','destination':'own.x','to_exchange':true};"
@@ -148,10 +149,9 @@ static void test_topic_lists_every_way_that_its_records_take(void **state)
                                                 "webhook own0 http://hooks.test admin running\n");
 }
 
-static void test_list_names_only_what_the_user_may_describe(void **state)
+TEST(test_list_names_only_what_the_user_may_describe)
 {
     struct client bob;
-    (void)state;
     access_node_connect(&node, &bob, "bob");
     allow_bob(ACL_DESCRIBE, ACL_TOPIC, "src");
     assert_string_equal(receivers(&bob), "");
@@ -180,11 +180,10 @@ static bool may_read(const char *user, const char *queue)
     return permits_in_vhost(&session, ACL_READ, ACL_QUEUE, "/", queue);
 }
 
-static void test_denial_of_a_team_stops_what_others_have_defined_for_it(void **state)
+TEST(test_denial_of_a_team_stops_what_others_have_defined_for_it)
 {
     static const struct path hook = {"", .setup = "!" MAKE("own#", "'topic':'src'," WEBHOOK)};
     static const char *const queues[] = {"own0", "own1", "own5", "src"};
-    (void)state;
     access_node_add_rule(&node,
                          (struct acl){ACL_QUEUE, ACL_LITERAL, "*", "User:*", "*", ACL_READ, ACL_ALLOW});
     open_path(0, &hook);
@@ -229,10 +228,9 @@ static void test_denial_of_a_team_stops_what_others_have_defined_for_it(void **s
     assert_int_equal(count_messages("own2"), 2);
 }
 
-static void test_rule_of_a_scope_that_could_not_apply_is_rejected(void **state)
+TEST(test_rule_of_a_scope_that_could_not_apply_is_rejected)
 {
     static const char *const rules[][2] = {{TEAM, "allow"}, {"User:Scope:a*", "deny"}, {TEAM ".eu", "deny"}};
-    (void)state;
     deny_sources_to(TEAM);
     for (size_t i = 0; i < COUNT(rules); i++)
         assert_int_equal(client_run(&node.admin, NULL, "createAcls",
@@ -246,10 +244,9 @@ static void test_rule_of_a_scope_that_could_not_apply_is_rejected(void **state)
 
 /* Alice reads the source through a role, which her deletion takes away, and the targets by rules that stay.
  */
-static void test_deletion_stops_no_route_between_queues(void **state)
+TEST(test_deletion_stops_no_route_between_queues)
 {
     static const struct acl role = {ACL_EXCHANGE, ACL_LITERAL, "*", "Role:team", "*", ACL_READ, ACL_ALLOW};
-    (void)state;
     revoke_sources();
     access_node_add_rule(&node, role);
     access_node_add_rule(&node, acl_membership("User:alice", "team"));
@@ -261,12 +258,11 @@ static void test_deletion_stops_no_route_between_queues(void **state)
     assert_string_equal(stopped(), "");
 }
 
-static void test_endpoints_of_a_deleted_user_wait_for_their_adoption(void **state)
+TEST(test_endpoints_of_a_deleted_user_wait_for_their_adoption)
 {
     static const struct path hook = {"", .setup = BOUND(WEBHOOK)},
                              endpoint = {"", sqs, "Protocol=http&Endpoint=http://hooks.test/#"};
     char queue[QUEUE_NAME_MAX + 1];
-    (void)state;
     open_path(0, &hook);
     run(&readers[1], SUBSCRIBED);
     open_path(2, &endpoint);
@@ -294,9 +290,8 @@ static void test_endpoints_of_a_deleted_user_wait_for_their_adoption(void **stat
     assert_int_equal(count_messages("own1"), 1);
 }
 
-static void test_dead_letters_and_fifo_messages_are_held_too(void **state)
+TEST(test_dead_letters_and_fifo_messages_are_held_too)
 {
-    (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_EXCHANGE, "f.fifo"));
     run(&readers[0], SUBSCRIBED FIFO_SUBSCRIPTION
         "!" MAKE("first", "'ttl':'1ms','dead-letter':'exchange','dead-letter-exchange':'news'"));
@@ -355,9 +350,8 @@ static void hold_fifo_messages(unsigned count)
         publish_in_order(i);
 }
 
-static void test_fifo_messages_do_not_overtake_the_held_ones(void **state)
+TEST(test_fifo_messages_do_not_overtake_the_held_ones)
 {
-    (void)state;
     hold_fifo_messages(3);
     run(readers, ADOPT_FIFO);
     for (unsigned i = 3; i < 8; i++) {
@@ -386,7 +380,7 @@ static void adopt_and_stay_idle(void **state)
 
 /* Runs with one seed repeat each other. Their publishes begin earlier and earlier, until one prevents the
  * deletion. */
-static void test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives(void **state)
+TEST_WITH(test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives, NULL, NULL)
 {
     setenv("SEED", "1", false);
     adopt_and_stay_idle(state);
@@ -409,10 +403,9 @@ static void test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives(
     assert_int_not_equal(failures, 0);
 }
 
-static void test_deletion_through_kafka_names_the_routes_that_it_stops(void **state)
+TEST(test_deletion_through_kafka_names_the_routes_that_it_stops)
 {
     struct kafka_client c;
-    (void)state;
     run(readers, MAKE("own#", WEBHOOK));
     access_node_connect_kafka(&node, &c, LOCAL_NODES_ADMIN);
     for (int mechanism = 1; mechanism <= 2; mechanism++) { /* The user ends with its last credential. */
@@ -424,9 +417,8 @@ static void test_deletion_through_kafka_names_the_routes_that_it_stops(void **st
     kafka_client_close(&c);
 }
 
-static void test_held_copies_end_with_their_subscription(void **state)
+TEST(test_held_copies_end_with_their_subscription)
 {
-    (void)state;
     run(readers, SUBSCRIBED DELETE_ALICE PUBLISH("news", ""));
     assert_int_equal(count_held_queues(), 1);
     run(readers, "!unbind {'exchange':'news','destination':'own0'};");
@@ -434,7 +426,7 @@ static void test_held_copies_end_with_their_subscription(void **state)
     assert_int_equal(count_held_queues() + count_messages("own0"), 0);
 }
 
-static void test_adoption_needs_each_right_of_the_creation(void **state)
+TEST(test_adoption_needs_each_right_of_the_creation)
 {
     static const struct {
         const char *arguments;
@@ -448,7 +440,6 @@ static void test_adoption_needs_each_right_of_the_creation(void **state)
           {ACL_QUEUE, ACL_LITERAL, "own1", "User:bob", "*", ACL_WRITE, ACL_ALLOW}}},
     };
     struct client bob;
-    (void)state;
     run(&readers[0], MAKE("own#", WEBHOOK));
     run(&readers[1], SUBSCRIBED DELETE_ALICE);
     access_node_connect(&node, &bob, "bob");
@@ -465,23 +456,4 @@ static void test_adoption_needs_each_right_of_the_creation(void **state)
     assert_string_equal(ask(&node.admin, "listRoutes", "{'owner':'bob'}", NULL),
                         "webhook own0 http://hooks.test bob running\nsubscription news own1 bob running\n");
     client_close(&bob);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_topic_lists_every_way_that_its_records_take),
-        TEST(test_list_names_only_what_the_user_may_describe),
-        TEST(test_denial_of_a_team_stops_what_others_have_defined_for_it),
-        TEST(test_rule_of_a_scope_that_could_not_apply_is_rejected),
-        TEST(test_deletion_stops_no_route_between_queues),
-        TEST(test_endpoints_of_a_deleted_user_wait_for_their_adoption),
-        TEST(test_dead_letters_and_fifo_messages_are_held_too),
-        TEST(test_deletion_through_kafka_names_the_routes_that_it_stops),
-        TEST(test_fifo_messages_do_not_overtake_the_held_ones),
-        TEST(test_held_copies_end_with_their_subscription),
-        TEST(test_adoption_needs_each_right_of_the_creation),
-        cmocka_unit_test(test_fifo_message_that_meets_the_deletion_of_the_held_queue_arrives),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,14 @@
 struct amqp_node node;
 struct amqp_client *const c = &node.client, *const other = &node.other;
 
-int set_up(void **state)
+int set_up(void **)
 {
-    (void)state;
     amqp_node_open(&node, 1, NULL);
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     amqp_node_close(&node);
     return 0;
 }

@@ -2,11 +2,11 @@
 #ifndef TESTS_FRONTEND_AMQP_MESSAGING_FIXTURE_H
 #define TESTS_FRONTEND_AMQP_MESSAGING_FIXTURE_H
 
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/amqp_node.h"
 
+#include "tests/runner/c_test.h"
+
 #define Q          .queue = TEXT("q")
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 enum { QUIET_MS = 500 };
 

@@ -1,9 +1,10 @@
 /* Tests how AMQP clients consume, settle and requeue. */
 #include "tests/unit/frontend/amqp/messaging/fixture.h"
 
-static void test_requeued_messages_return_to_their_places_without_limit(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_requeued_messages_return_to_their_places_without_limit)
 {
-    (void)state;
     fill("abc");
     for (unsigned round = 0; round < 25; round++) {
         uint64_t a = amqp_client_get(c, "q", "a"), b = amqp_client_get(c, "q", "b");
@@ -13,7 +14,7 @@ static void test_requeued_messages_return_to_their_places_without_limit(void **s
     }
 }
 
-static void test_redelivery_has_only_the_counts_of_its_type_of_queue(void **state)
+TEST(test_redelivery_has_only_the_counts_of_its_type_of_queue)
 {
     static const struct {
         const char *queue, *arguments;
@@ -23,7 +24,6 @@ static void test_redelivery_has_only_the_counts_of_its_type_of_queue(void **stat
                 {"limited", "x-delivery-limit=5", true, false},
                 {"retrying", "x-queue-type=quorum x-delayed-retry-type=disabled", true, true}};
     struct amqp_value value;
-    (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         amqp_client_declare(c, rows[i].queue, rows[i].arguments);
         amqp_client_publish(c, "", rows[i].queue, "m");
@@ -37,9 +37,8 @@ static void test_redelivery_has_only_the_counts_of_its_type_of_queue(void **stat
     }
 }
 
-static void test_cancel_keeps_messages_and_channel_close_returns_them(void **state)
+TEST(test_cancel_keeps_messages_and_channel_close_returns_them)
 {
-    (void)state;
     fill("abc");
     amqp_client_consume(c, "q", "t");
     uint64_t a = amqp_client_delivery(c, "a");
@@ -65,9 +64,8 @@ static void expect_deliveries(unsigned count)
     amqp_client_expect_nothing(c, QUIET_MS);
 }
 
-static void test_prefetch_applies_per_consumer_or_per_channel(void **state)
+TEST(test_prefetch_applies_per_consumer_or_per_channel)
 {
-    (void)state;
     amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 2));
     amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 3, .global = true));
     amqp_client_consume(c, "q", "1");
@@ -80,9 +78,8 @@ static void test_prefetch_applies_per_consumer_or_per_channel(void **state)
     expect_deliveries(2);
 }
 
-static void test_prefetch_of_celery_applies_to_running_consumers(void **state)
+TEST(test_prefetch_of_celery_applies_to_running_consumers)
 {
-    (void)state;
     amqp_node_reconnect(&node, c, &(struct amqp_client_options){.product = "py-amqp"});
     amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 1));
     amqp_client_consume(c, "q", "t");
@@ -92,9 +89,8 @@ static void test_prefetch_of_celery_applies_to_running_consumers(void **state)
     expect_deliveries(2);
 }
 
-static void test_consumer_timeout_closes_channel(void **state)
+TEST(test_consumer_timeout_closes_channel)
 {
-    (void)state;
     amqp_client_declare(c, "timed", "x-consumer-timeout=2000");
     amqp_client_publish(c, "", "timed", "m");
     amqp_client_get(c, "timed", "m");
@@ -103,9 +99,8 @@ static void test_consumer_timeout_closes_channel(void **state)
     amqp_client_get(c, "timed", "m");
 }
 
-static void test_delivery_tags_survive_elections(void **state)
+TEST(test_delivery_tags_survive_elections)
 {
-    (void)state;
     amqp_node_close(&node);
     amqp_node_open(&node, 3, NULL);
     const char *const queues[] = {"q", "r", "s"}; /* Their leaders are on different nodes. */
@@ -144,9 +139,8 @@ static uint64_t time_gets_us(const char *const queues[2], bool acknowledges)
     return (sim_now_ns(node.cluster.sim) - start_ns) / 1000 / GETS;
 }
 
-static void test_get_does_not_wait_for_a_lazy_acknowledgement(void **state)
+TEST(test_get_does_not_wait_for_a_lazy_acknowledgement)
 {
-    (void)state;
     const char *const one[] = {"q", "q"}, *const two[] = {"q", "r"};
     amqp_client_declare(c, "r", "");
     uint64_t alone_us = time_gets_us(one, false), same_us = time_gets_us(one, true),
@@ -157,9 +151,8 @@ static void test_get_does_not_wait_for_a_lazy_acknowledgement(void **state)
     assert_true(other_us - PAUSE_US < alone_us * 9 / 4);
 }
 
-static void test_quorum_queue_returns_messages_in_the_order_of_delivery(void **state)
+TEST(test_quorum_queue_returns_messages_in_the_order_of_delivery)
 {
-    (void)state;
     amqp_client_declare(c, "jobs", "x-queue-type=quorum");
     amqp_client_publish(c, "", "jobs", "a");
     amqp_client_publish(c, "", "jobs", "b");
@@ -180,9 +173,8 @@ static void test_quorum_queue_returns_messages_in_the_order_of_delivery(void **s
         amqp_client_get(c, "jobs", order[i]);
 }
 
-static void test_quorum_queue_without_a_limit_requeues_at_the_back(void **state)
+TEST(test_quorum_queue_without_a_limit_requeues_at_the_back)
 {
-    (void)state;
     amqp_client_declare(c, "jobs", "x-queue-type=quorum x-delivery-limit=-1");
     amqp_client_publish(c, "", "jobs", "poison");
     amqp_client_publish(c, "", "jobs", "earlier");
@@ -196,9 +188,8 @@ static void test_quorum_queue_without_a_limit_requeues_at_the_back(void **state)
     amqp_client_delivery(c, "later");
 }
 
-static void test_requeue_drops_the_head_only_of_a_full_queue(void **state)
+TEST(test_requeue_drops_the_head_only_of_a_full_queue)
 {
-    (void)state;
     amqp_client_declare(c, "jobs", "x-max-length=1");
     amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 1));
     amqp_client_consume(c, "jobs", "tag");
@@ -212,30 +203,10 @@ static void test_requeue_drops_the_head_only_of_a_full_queue(void **state)
     }
 }
 
-static void test_delivery_times_out_after_half_an_hour_by_default(void **state)
+TEST(test_delivery_times_out_after_half_an_hour_by_default)
 {
-    (void)state;
     fill("a");
     amqp_client_get(c, "q", "a");
     amqp_client_expect_nothing(c, 30 * 60 * 1000 - QUIET_MS);
     assert_int_equal(amqp_client_result(c), 406);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_requeued_messages_return_to_their_places_without_limit),
-        TEST(test_redelivery_has_only_the_counts_of_its_type_of_queue),
-        TEST(test_cancel_keeps_messages_and_channel_close_returns_them),
-        TEST(test_prefetch_applies_per_consumer_or_per_channel),
-        TEST(test_prefetch_of_celery_applies_to_running_consumers),
-        TEST(test_consumer_timeout_closes_channel),
-        TEST(test_delivery_tags_survive_elections),
-        TEST(test_get_does_not_wait_for_a_lazy_acknowledgement),
-        TEST(test_quorum_queue_returns_messages_in_the_order_of_delivery),
-        TEST(test_quorum_queue_without_a_limit_requeues_at_the_back),
-        TEST(test_requeue_drops_the_head_only_of_a_full_queue),
-        TEST(test_delivery_times_out_after_half_an_hour_by_default),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,9 +12,10 @@ static struct amqp_text last_death(void)
     return item.bytes;
 }
 
-static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_ttl_of_zero_delivers_immediately_or_expires)
 {
-    (void)state;
     amqp_client_declare(c, "now", "x-message-ttl=0");
     amqp_client_publish(c, "", "now", "a");
     amqp_client_expect_nothing(c, QUIET_MS);
@@ -23,9 +24,8 @@ static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
     amqp_client_delivery(c, "b");
 }
 
-static void test_expiry_is_precise_and_dead_letter_has_history(void **state)
+TEST(test_expiry_is_precise_and_dead_letter_has_history)
 {
-    (void)state;
     sim_disk_latency(node.cluster.hosts[0], 1000, 1000);
     amqp_client_declare(c, "short", "x-dead-letter-exchange= x-dead-letter-routing-key=q");
     amqp_client_consume(c, "q", "t");
@@ -40,9 +40,8 @@ static void test_expiry_is_precise_and_dead_letter_has_history(void **state)
     assert_amqp_text(field(headers(), "x-last-death-queue").bytes, "short");
 }
 
-static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
+TEST(test_retry_loop_counts_deaths_also_after_republishing)
 {
-    (void)state;
     amqp_client_declare(c, "work", "x-dead-letter-exchange= x-dead-letter-routing-key=wait");
     amqp_client_declare(c, "wait", "x-message-ttl=10 x-dead-letter-exchange= x-dead-letter-routing-key=work");
     amqp_client_consume(c, "work", "t");
@@ -60,11 +59,10 @@ static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
     }
 }
 
-static void test_first_death_that_publisher_claims_is_replaced_for_consumers_and_bindings(void **state)
+TEST(test_first_death_that_publisher_claims_is_replaced_for_consumers_and_bindings)
 {
     static const char *const claims[] = {"x-first-death-queue=forged x-last-death-queue=forged",
                                          "flotilla-first-death=queue=forged&reason=maxlen&count=1&time=1"};
-    (void)state;
     amqp_client_declare(c, "short", "x-message-ttl=0 x-dead-letter-exchange=amq.headers");
     amqp_client_call(
         c, METHOD(QUEUE_BIND, .queue = TEXT("q"), .exchange = TEXT("amq.headers"),
@@ -90,9 +88,8 @@ static void declare_delayed(const char *name, const char *queue)
 }
 
 /* RabbitMQ's plugin negates the header for the same effect. */
-static void test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it(void **state)
+TEST(test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it)
 {
-    (void)state;
     amqp_client_declare(c, "work", "x-dead-letter-exchange=later");
     declare_delayed("later", "work");
     amqp_client_consume(c, "work", "t");
@@ -108,9 +105,8 @@ static void test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it(
     assert_true(amqp_client_has_frame(c));
 }
 
-static void test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space(void **state)
+TEST(test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space)
 {
-    (void)state;
     amqp_client_declare(c, "small", "x-message-ttl=2000 x-max-length=1");
     declare_delayed("later", "small");
     publish_with("later", "",
@@ -124,9 +120,8 @@ static void test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space(voi
     amqp_client_delivery(c, "held");
 }
 
-static void test_message_published_again_with_its_history_is_no_cycle(void **state)
+TEST(test_message_published_again_with_its_history_is_no_cycle)
 {
-    (void)state;
     amqp_client_declare(c, "one", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=two");
     amqp_client_declare(c, "two", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=q");
     amqp_client_consume(c, "q", "t");
@@ -138,9 +133,8 @@ static void test_message_published_again_with_its_history_is_no_cycle(void **sta
     }
 }
 
-static void test_dead_letter_cycle_without_rejection_ends(void **state)
+TEST(test_dead_letter_cycle_without_rejection_ends)
 {
-    (void)state;
     amqp_client_declare(c, "one", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=two");
     amqp_client_declare(c, "two", "x-message-ttl=1 x-dead-letter-exchange=amq.fanout");
     amqp_client_bind(c, "one", "amq.fanout", "");
@@ -169,9 +163,8 @@ static unsigned count_kept(const char *queue, const char *more, bool has_cycle)
     return amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count;
 }
 
-static void test_dead_letter_without_a_route_is_reported_as_such(void **state)
+TEST(test_dead_letter_without_a_route_is_reported_as_such)
 {
-    (void)state;
     amqp_client_declare(c, "jobs",
                         "x-queue-type=quorum x-message-ttl=0 x-dead-letter-exchange=amq.direct "
                         "x-overflow=reject-publish x-dead-letter-strategy=at-least-once");
@@ -188,9 +181,8 @@ static void test_dead_letter_without_a_route_is_reported_as_such(void **state)
     client_close(&native);
 }
 
-static void test_at_least_once_keeps_a_dead_letter_until_it_has_a_route(void **state)
+TEST(test_at_least_once_keeps_a_dead_letter_until_it_has_a_route)
 {
-    (void)state;
     const char *keeps = "x-overflow=reject-publish x-dead-letter-strategy=at-least-once";
     assert_int_equal(count_kept("cycle", keeps, true), 1);
     assert_int_equal(count_kept("unbound", keeps, false), 1);
@@ -209,9 +201,8 @@ static void test_at_least_once_keeps_a_dead_letter_until_it_has_a_route(void **s
                      0);
 }
 
-static void test_nack_counts_against_delivery_limit_unless_retries_are_delayed(void **state)
+TEST(test_nack_counts_against_delivery_limit_unless_retries_are_delayed)
 {
-    (void)state;
     amqp_client_declare(c, "plain", "x-delivery-limit=0 x-dead-letter-exchange= x-dead-letter-routing-key=q");
     amqp_client_declare(c, "delayed", "x-delivery-limit=0 x-delayed-retry-type=failed");
     amqp_client_publish(c, "", "delayed", "m");
@@ -228,10 +219,9 @@ static void test_nack_counts_against_delivery_limit_unless_retries_are_delayed(v
     assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
 }
 
-static void test_running_consumer_obeys_a_new_policy_that_delays_retries(void **state)
+TEST(test_running_consumer_obeys_a_new_policy_that_delays_retries)
 {
     struct client native;
-    (void)state;
     amqp_client_declare(c, "plain", "x-queue-type=quorum x-delivery-limit=0");
     amqp_client_consume(c, "plain", "t");
     local_nodes_connect(&node.cluster, 0, &native);
@@ -246,9 +236,8 @@ static void test_running_consumer_obeys_a_new_policy_that_delays_retries(void **
     amqp_client_delivery(c, "m");
 }
 
-static void test_delivery_limit_allows_that_many_redeliveries(void **state)
+TEST(test_delivery_limit_allows_that_many_redeliveries)
 {
-    (void)state;
     amqp_client_declare(c, "limited",
                         "x-delivery-limit=2 x-dead-letter-exchange= x-dead-letter-routing-key=q");
     amqp_client_consume(c, "q", "t");
@@ -260,9 +249,8 @@ static void test_delivery_limit_allows_that_many_redeliveries(void **state)
     assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
 }
 
-static void test_recover_counts_against_delivery_limit_of_each_held_message(void **state)
+TEST(test_recover_counts_against_delivery_limit_of_each_held_message)
 {
-    (void)state;
     amqp_client_declare(c, "limited",
                         "x-delivery-limit=2 x-dead-letter-exchange= x-dead-letter-routing-key=q");
     amqp_client_publish(c, "", "limited", "a");
@@ -280,9 +268,8 @@ static void test_recover_counts_against_delivery_limit_of_each_held_message(void
     assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
 }
 
-static void test_quorum_queue_keeps_only_messages_at_its_default_limit(void **state)
+TEST(test_quorum_queue_keeps_only_messages_at_its_default_limit)
 {
-    (void)state;
     amqp_client_declare(c, "jobs", "x-queue-type=quorum");
     amqp_client_publish(c, "", "jobs", "rejected");
     amqp_client_publish(c, "", "jobs", "poison");
@@ -297,9 +284,8 @@ static void test_quorum_queue_keeps_only_messages_at_its_default_limit(void **st
     amqp_client_get(c, "jobs.dead", "poison");
 }
 
-static void test_last_attempt_is_delivered_with_other_messages(void **state)
+TEST(test_last_attempt_is_delivered_with_other_messages)
 {
-    (void)state;
     amqp_client_declare(c, "a", "x-delivery-limit=1");
     amqp_client_publish(c, "", "a", "1");
     amqp_client_publish(c, "", "a", "2");
@@ -310,27 +296,4 @@ static void test_last_attempt_is_delivered_with_other_messages(void **state)
     amqp_client_consume(c, "a", "a");
     amqp_client_delivery(c, "1");
     amqp_client_delivery(c, "2");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_ttl_of_zero_delivers_immediately_or_expires),
-        TEST(test_expiry_is_precise_and_dead_letter_has_history),
-        TEST(test_retry_loop_counts_deaths_also_after_republishing),
-        TEST(test_first_death_that_publisher_claims_is_replaced_for_consumers_and_bindings),
-        TEST(test_delayed_exchange_delays_a_dead_letter_once_and_purge_spares_it),
-        TEST(test_message_in_a_delayed_exchange_has_no_age_and_takes_no_space),
-        TEST(test_message_published_again_with_its_history_is_no_cycle),
-        TEST(test_dead_letter_cycle_without_rejection_ends),
-        TEST(test_dead_letter_without_a_route_is_reported_as_such),
-        TEST(test_at_least_once_keeps_a_dead_letter_until_it_has_a_route),
-        TEST(test_nack_counts_against_delivery_limit_unless_retries_are_delayed),
-        TEST(test_running_consumer_obeys_a_new_policy_that_delays_retries),
-        TEST(test_delivery_limit_allows_that_many_redeliveries),
-        TEST(test_recover_counts_against_delivery_limit_of_each_held_message),
-        TEST(test_quorum_queue_keeps_only_messages_at_its_default_limit),
-        TEST(test_last_attempt_is_delivered_with_other_messages),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,10 @@
 /* Tests how AMQP queues are declared and deleted. */
 #include "tests/unit/frontend/amqp/messaging/fixture.h"
 
-static void test_declaration_ignores_unknown_arguments_and_passive_flags(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_declaration_ignores_unknown_arguments_and_passive_flags)
 {
-    (void)state;
     amqp_client_declare(c, "q", "x-queue-type=classic x-queue-mode=lazy colour=red");
     amqp_client_call(c, METHOD(QUEUE_DECLARE, Q, .passive = true, .exclusive = true, .auto_delete = true));
     assert_amqp_text(amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("pl\r\nain")))->queue, "plain");
@@ -11,9 +12,8 @@ static void test_declaration_ignores_unknown_arguments_and_passive_flags(void **
     assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE))->message_count, 1);
 }
 
-static void test_removing_what_is_absent_succeeds(void **state)
+TEST(test_removing_what_is_absent_succeeds)
 {
-    (void)state;
     amqp_client_call(c, METHOD(QUEUE_DELETE, .queue = TEXT("no")));
     amqp_client_call(c, METHOD(EXCHANGE_DELETE, .exchange = TEXT("no")));
     amqp_client_call(c, METHOD(QUEUE_UNBIND, .queue = TEXT("no"), .exchange = TEXT("no")));
@@ -21,9 +21,8 @@ static void test_removing_what_is_absent_succeeds(void **state)
     amqp_client_call(c, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("no")));
 }
 
-static void test_exclusive_and_auto_delete_queues_end_with_their_users(void **state)
+TEST(test_exclusive_and_auto_delete_queues_end_with_their_users)
 {
-    (void)state;
     amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true));
     amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("auto"), .auto_delete = true));
     amqp_client_expect_nothing(c, QUIET_MS);
@@ -35,9 +34,8 @@ static void test_exclusive_and_auto_delete_queues_end_with_their_users(void **st
                      404);
 }
 
-static void test_deleted_queue_cancels_consumers_that_accept_it(void **state)
+TEST(test_deleted_queue_cancels_consumers_that_accept_it)
 {
-    (void)state;
     amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
     fill("a");
     amqp_client_consume(c, "q", "t");
@@ -50,9 +48,8 @@ static void test_deleted_queue_cancels_consumers_that_accept_it(void **state)
     amqp_client_expect_nothing(other, QUIET_MS);
 }
 
-static void test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel(void **state)
+TEST(test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel)
 {
-    (void)state;
     amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
     fill("");
     amqp_client_consume(other, "q", "t");
@@ -60,9 +57,8 @@ static void test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel(v
     assert_int_equal(amqp_client_result(other), 404);
 }
 
-static void test_attached_queue_delivers_records_of_topic(void **state)
+TEST(test_attached_queue_delivers_records_of_topic)
 {
-    (void)state;
     struct client native;
     uint8_t id[16];
     local_nodes_connect(&node.cluster, 0, &native);
@@ -74,9 +70,8 @@ static void test_attached_queue_delivers_records_of_topic(void **state)
     assert_amqp_text(c->method.routing_key, "listener");
 }
 
-static void test_unacknowledged_get_does_not_keep_a_classic_queue(void **state)
+TEST(test_unacknowledged_get_does_not_keep_a_classic_queue)
 {
-    (void)state;
     amqp_client_declare(c, "jobs", "x-expires=1000");
     amqp_client_publish(c, "", "jobs", "a");
     uint64_t tag = amqp_client_get(c, "jobs", "a");
@@ -85,28 +80,12 @@ static void test_unacknowledged_get_does_not_keep_a_classic_queue(void **state)
     assert_int_equal(amqp_client_try(c, METHOD(QUEUE_DECLARE, .queue = TEXT("jobs"), .passive = true)), 404);
 }
 
-static void test_quorum_queue_with_reject_publish_dlx_drops_its_head(void **state)
+TEST(test_quorum_queue_with_reject_publish_dlx_drops_its_head)
 {
-    (void)state;
     amqp_client_declare(c, "a", "x-queue-type=quorum x-max-length=2 x-overflow=reject-publish-dlx");
     for (char body[] = "0"; body[0] < '5'; body[0]++)
         amqp_client_publish(c, "", "a", body);
     amqp_client_expect_nothing(c, QUIET_MS);
     amqp_client_get(c, "a", "3");
     amqp_client_get(c, "a", "4");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_quorum_queue_with_reject_publish_dlx_drops_its_head),
-        TEST(test_declaration_ignores_unknown_arguments_and_passive_flags),
-        TEST(test_removing_what_is_absent_succeeds),
-        TEST(test_exclusive_and_auto_delete_queues_end_with_their_users),
-        TEST(test_deleted_queue_cancels_consumers_that_accept_it),
-        TEST(test_deleted_queue_closes_the_channel_of_a_consumer_without_cancel),
-        TEST(test_attached_queue_delivers_records_of_topic),
-        TEST(test_unacknowledged_get_does_not_keep_a_classic_queue),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,9 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void test_topic_wildcards_match_zero_or_more_words(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_topic_wildcards_match_zero_or_more_words)
 {
-    (void)state;
     const struct {
         const char *pattern, *key;
         bool matches;
@@ -23,9 +24,8 @@ static void test_topic_wildcards_match_zero_or_more_words(void **state)
     }
 }
 
-static void test_headers_exchange_compares_integers_by_value(void **state)
+TEST(test_headers_exchange_compares_integers_by_value)
 {
-    (void)state;
     amqp_client_call(c, METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.headers"),
                                .arguments = amqp_client_table(c, "x-match=all n=7")));
     publish_with("amq.headers", "", &(struct amqp_content){.properties[AMQP_HEADERS] = TEXT("\1nb\7")}, "a");
@@ -34,9 +34,8 @@ static void test_headers_exchange_compares_integers_by_value(void **state)
     assert_int_equal(c->method.message_count, 0);
 }
 
-static void test_bcc_routes_and_is_removed(void **state)
+TEST(test_bcc_routes_and_is_removed)
 {
-    (void)state;
     publish_with("", "none",
                  &(struct amqp_content){.properties[AMQP_HEADERS] = TEXT("\3BCCA\0\0\0\6S\0\0\0\1q")}, "m");
     amqp_client_get(c, "q", "m");
@@ -44,9 +43,8 @@ static void test_bcc_routes_and_is_removed(void **state)
     assert_int_equal(headers().size, 0);
 }
 
-static void test_confirms_are_merged_and_follow_returns(void **state)
+TEST(test_confirms_are_merged_and_follow_returns)
 {
-    (void)state;
     amqp_client_declare(c, "small", "x-max-length=0 x-overflow=reject-publish");
     fill("x");
     amqp_client_call(c, METHOD(CONFIRM_SELECT));
@@ -65,9 +63,8 @@ static void test_confirms_are_merged_and_follow_returns(void **state)
     assert_in_range(acks, 1, 39);
 }
 
-static void test_largest_body_crosses_small_frames_intact(void **state)
+TEST(test_largest_body_crosses_small_frames_intact)
 {
-    (void)state;
     char *body = malloc(MESSAGE_BODY_MAX);
     for (size_t i = 0; i < MESSAGE_BODY_MAX; i++)
         body[i] = (char)(i % 251);
@@ -81,9 +78,8 @@ static void test_largest_body_crosses_small_frames_intact(void **state)
     free(body);
 }
 
-static void test_client_that_dies_within_body_stores_only_complete_messages(void **state)
+TEST(test_client_that_dies_within_body_stores_only_complete_messages)
 {
-    (void)state;
     amqp_client_send(c, METHOD(QUEUE_DECLARE, .queue = TEXT("new"), .no_wait = true));
     amqp_client_publish(c, "", "new", "m");
     amqp_client_send(c, METHOD(BASIC_PUBLISH, .routing_key = TEXT("new")));
@@ -95,9 +91,8 @@ static void test_client_that_dies_within_body_stores_only_complete_messages(void
     assert_int_equal(amqp_client_count(c, "new"), 1);
 }
 
-static void test_delayed_exchange_applies_x_delay_and_others_do_not(void **state)
+TEST(test_delayed_exchange_applies_x_delay_and_others_do_not)
 {
-    (void)state;
     amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = TEXT("later"), .type = TEXT("x-delayed-message"),
                                .arguments = amqp_client_table(c, "x-delayed-type=fanout")));
     amqp_client_bind(c, "q", "later", "");
@@ -113,9 +108,8 @@ static void test_delayed_exchange_applies_x_delay_and_others_do_not(void **state
     amqp_client_delivery(c, "c");
 }
 
-static void test_direct_reply_reaches_caller(void **state)
+TEST(test_direct_reply_reaches_caller)
 {
-    (void)state;
     char address[QUEUE_NAME_MAX + 1];
     assert_int_equal(amqp_client_count(c, "amq.rabbitmq.reply-to"), 0);
     amqp_client_call(c, METHOD(BASIC_CONSUME, .queue = TEXT("amq.rabbitmq.reply-to"), .no_ack = true));
@@ -131,9 +125,8 @@ static void test_direct_reply_reaches_caller(void **state)
     amqp_client_delivery(c, "pong");
 }
 
-static void test_headers_exchange_tells_types_and_properties_apart(void **state)
+TEST(test_headers_exchange_tells_types_and_properties_apart)
 {
-    (void)state;
     const struct amqp_text tables[] = {TEXT("\1nb\7"), TEXT("\1nS\0\0\0\0017"), TEXT("\1nt\1"),
                                        TEXT("\1nS\0\0\0\4true"), TEXT("\4typeS\0\0\0\1t")};
     const size_t count = sizeof tables / sizeof *tables;
@@ -150,9 +143,8 @@ static void test_headers_exchange_tells_types_and_properties_apart(void **state)
     }
 }
 
-static void test_headers_exchange_compares_fractions_and_timestamps_by_value(void **state)
+TEST(test_headers_exchange_compares_fractions_and_timestamps_by_value)
 {
-    (void)state;
     const struct amqp_text single = TEXT("\1nf\x3f\xc0\0\0"), twice = TEXT("\1nd\x3f\xf8\0\0\0\0\0\0"),
                            seven = TEXT("\1nb\7"), time = TEXT("\1nT\0\0\0\0\0\0\0\7"),
                            ms = TEXT("\1ns\x1b\x58");
@@ -183,9 +175,8 @@ static void test_headers_exchange_compares_fractions_and_timestamps_by_value(voi
     }
 }
 
-static void test_headers_exchange_compares_lists_and_tables_by_value(void **state)
+TEST(test_headers_exchange_compares_lists_and_tables_by_value)
 {
-    (void)state;
     const struct amqp_text list = TEXT("\1nA\0\0\0\2b\7"), table = TEXT("\1nF\0\0\0\10\1ab\7\1bt\1");
     const struct {
         struct amqp_text bound, sent;
@@ -211,9 +202,8 @@ static void test_headers_exchange_compares_lists_and_tables_by_value(void **stat
 }
 
 /* Earlier versions stored a list as it was on the wire, beside the types of the other conditions. */
-static void test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound(void **state)
+TEST(test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound)
 {
-    (void)state;
     const struct amqp_text stored = TEXT("\1ib\7\1nS\0\0\0\5I\0\0\0\7"),
                            given = TEXT("\1ib\7\1nA\0\0\0\5I\0\0\0\7");
     const struct amqp_content content = {.properties[AMQP_HEADERS] = given};
@@ -224,9 +214,8 @@ static void test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound(voi
     assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, 1);
 }
 
-static void test_fractions_in_conditions_read_back(void **state)
+TEST_WITH(test_fractions_in_conditions_read_back, NULL, NULL)
 {
-    (void)state;
     json_t *given = json_pack("{sf sf sf sf}", "a", 0.1, "b", 2.0, "c", -1.0e-308 / 3, "d", 0.1 + 0.2);
     json_t *stored = amqp_conditions_from_json(given), *exported = amqp_conditions_to_json(stored);
     assert_string_equal(json_string_value(json_object_get(stored, "a")), "0.1");
@@ -236,9 +225,8 @@ static void test_fractions_in_conditions_read_back(void **state)
     json_decref(exported);
 }
 
-static void test_unbind_also_removes_a_native_binding_with_the_same_text(void **state)
+TEST(test_unbind_also_removes_a_native_binding_with_the_same_text)
 {
-    (void)state;
     const struct amqp_text tables[] = {TEXT("\1nb\7"), TEXT("\1nS\0\0\0\0017"),
                                        TEXT("\1nb\7\21x-flotilla-type-nS\0\0\0\4text")};
     const struct amqp_content content = {.properties[AMQP_HEADERS] = TEXT("\1nb\7")};
@@ -260,9 +248,8 @@ static void test_unbind_also_removes_a_native_binding_with_the_same_text(void **
     client_close(&native);
 }
 
-static void test_conditions_keep_their_types_through_json(void **state)
+TEST(test_conditions_keep_their_types_through_json)
 {
-    (void)state;
     const char *const types[] = {"integer", "string", "timestamp", NULL};
     for (size_t i = 0; i < 4; i++) {
         json_t *stored = json_pack("{ss ss ss*}", "plain", "a", "n", "7", "x-flotilla-type-n", types[i]);
@@ -273,26 +260,4 @@ static void test_conditions_keep_their_types_through_json(void **state)
         json_decref(exported);
         json_decref(imported);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_topic_wildcards_match_zero_or_more_words),
-        TEST(test_headers_exchange_compares_integers_by_value),
-        TEST(test_headers_exchange_compares_fractions_and_timestamps_by_value),
-        TEST(test_headers_exchange_compares_lists_and_tables_by_value),
-        TEST(test_binding_with_a_list_in_wire_form_routes_until_it_is_unbound),
-        cmocka_unit_test(test_fractions_in_conditions_read_back),
-        TEST(test_bcc_routes_and_is_removed),
-        TEST(test_confirms_are_merged_and_follow_returns),
-        TEST(test_largest_body_crosses_small_frames_intact),
-        TEST(test_client_that_dies_within_body_stores_only_complete_messages),
-        TEST(test_delayed_exchange_applies_x_delay_and_others_do_not),
-        TEST(test_direct_reply_reaches_caller),
-        TEST(test_headers_exchange_tells_types_and_properties_apart),
-        TEST(test_unbind_also_removes_a_native_binding_with_the_same_text),
-        TEST(test_conditions_keep_their_types_through_json),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,9 +2,10 @@
 #include "tests/unit/frontend/amqp/messaging/fixture.h"
 #include <string.h>
 
-static void test_transaction_defers_and_recover_spares_its_acks(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_transaction_defers_and_recover_spares_its_acks)
 {
-    (void)state;
     fill("ab");
     amqp_client_call(c, METHOD(TX_SELECT));
     uint64_t a = amqp_client_get(c, "q", "a");
@@ -24,9 +25,8 @@ static void test_transaction_defers_and_recover_spares_its_acks(void **state)
     assert_int_equal(other->method.message_count, 0);
 }
 
-static void test_commit_uses_up_attempts_only_if_the_client_is_at_fault(void **state)
+TEST(test_commit_uses_up_attempts_only_if_the_client_is_at_fault)
 {
-    (void)state;
     amqp_client_declare(c, "in", "x-queue-type=quorum x-delivery-limit=2");
     amqp_client_declare(c, "full", "x-max-length=0 x-overflow=reject-publish");
     amqp_client_publish(c, "", "in", "m");
@@ -42,9 +42,8 @@ static void test_commit_uses_up_attempts_only_if_the_client_is_at_fault(void **s
     assert_int_equal(amqp_client_count(c, "in"), 0);
 }
 
-static void test_transaction_at_the_limit_of_a_consumer_closes_the_channel(void **state)
+TEST(test_transaction_at_the_limit_of_a_consumer_closes_the_channel)
 {
-    (void)state;
     enum { COUNT = 65535 };
     for (int i = 0; i < COUNT; i++)
         fill("m");
@@ -66,9 +65,8 @@ static void use_little_memory(struct node_config *config)
     config->memory_bytes = 64 << 20;
 }
 
-static void test_transaction_with_more_copies_than_a_quarter_of_the_memory_fails(void **state)
+TEST(test_transaction_with_more_copies_than_a_quarter_of_the_memory_fails)
 {
-    (void)state;
     static char body[100 * 1000];
     memset(body, 'm', sizeof body - 1);
     amqp_node_close(&node);
@@ -85,9 +83,8 @@ static void test_transaction_with_more_copies_than_a_quarter_of_the_memory_fails
     assert_int_equal(amqp_client_count(other, "a"), 0);
 }
 
-static void test_acks_in_a_transaction_free_the_limit_of_the_connection(void **state)
+TEST(test_acks_in_a_transaction_free_the_limit_of_the_connection)
 {
-    (void)state;
     enum { QUEUES = 5, EACH = 55000 };
     amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = TEXT("all"), .type = TEXT("fanout")));
     for (char name[] = "0"; name[0] < '0' + QUEUES; name[0]++) {
@@ -105,16 +102,4 @@ static void test_acks_in_a_transaction_free_the_limit_of_the_connection(void **s
             amqp_client_send(c, METHOD(BASIC_ACK, .multiple = true));
     }
     assert_int_equal(amqp_client_try(c, METHOD(BASIC_ACK, .multiple = true)), 406);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_transaction_defers_and_recover_spares_its_acks),
-        TEST(test_commit_uses_up_attempts_only_if_the_client_is_at_fault),
-        TEST(test_transaction_at_the_limit_of_a_consumer_closes_the_channel),
-        TEST(test_transaction_with_more_copies_than_a_quarter_of_the_memory_fails),
-        TEST(test_acks_in_a_transaction_free_the_limit_of_the_connection),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,9 +30,8 @@ int set_up(void **state)
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     amqp1_client_close(c);
     if (node.cluster.nodes[0] != NULL) {
         run_loop_for(node.cluster.env, 100);

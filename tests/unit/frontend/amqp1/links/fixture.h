@@ -3,15 +3,14 @@
 #define TESTS_FRONTEND_AMQP1_LINKS_FIXTURE_H
 
 #include "node/app/node_internal.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/amqp1_client.h"
 #include "tests/unit/support/protocols/amqp_node.h"
+
+#include "tests/runner/c_test.h"
 
 #define SEND(kind, ...)      amqp1_wire_frame(out, AMQP1_##kind, NULL, __VA_ARGS__)
 #define EXPECT(kind, part)   amqp1_client_expect(c, AMQP1_##kind, part)
 #define D(kind)              ((uint64_t)AMQP1_##kind)
-#define ON_ONE_NODE(test)    cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-#define ON_THREE_NODES(test) cmocka_unit_test_prestate_setup_teardown(test, set_up, tear_down, &node)
 
 enum { SENDER, RECEIVER, COORDINATOR, OTHER };
 

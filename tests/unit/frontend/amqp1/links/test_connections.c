@@ -3,9 +3,10 @@
 #include "node/service/admin/clients.h"
 #include "tests/unit/frontend/amqp1/links/fixture.h"
 
-static void test_close_waits_for_earlier_outcomes(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST_WITH_STATE(test_close_waits_for_earlier_outcomes, set_up, tear_down, &node)
 {
-    (void)state;
     send_message("first");
     amqp1_wire_flow(out, RECEIVER, 0, 1, false);
     EXPECT(TRANSFER, "first");
@@ -19,10 +20,9 @@ static void test_close_waits_for_earlier_outcomes(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
-static void test_list_of_clients_shows_the_version(void **state)
+TEST(test_list_of_clients_shows_the_version)
 {
     unsigned old = 0, new = 0;
-    (void)state;
     LIST_FOR_EACH (item, &node.cluster.nodes[0]->server.service->clients) {
         const char *protocol = LIST_ITEM(item, struct client_entry, node)->session->frontend;
         old += strcmp(protocol, "amqp") == 0;
@@ -38,10 +38,9 @@ static void expect_close(const char *condition)
     restart(0);
 }
 
-static void test_frames_that_would_harm_proton_close_the_connection(void **state)
+TEST(test_frames_that_would_harm_proton_close_the_connection)
 {
     static const char array[] = "\0\0\0\x18\2\0\0\0\0\x53\x18\xc0\x0b\1\xf0\0\0\0\5\x7f\xff\xff\xff\x40";
-    (void)state;
     bytes_append(out, array, sizeof(array) - 1);
     expect_close("framing-error");
     SEND(BEGIN, "[nIIInnn[[[[[[[[[[[[[[[[[n]]]]]]]]]]]]]]]]]]", 0, 1, 1);
@@ -60,17 +59,15 @@ static void test_frames_that_would_harm_proton_close_the_connection(void **state
     expect_close("illegal-state");
 }
 
-static void test_silent_client_is_closed(void **state)
+TEST(test_silent_client_is_closed)
 {
-    (void)state;
     amqp1_client_expect_nothing(c, AMQP1_IDLE_TIMEOUT_MS - 1000);
     run_loop_for(node.cluster.env, AMQP1_IDLE_TIMEOUT_MS / 2);
     EXPECT(CLOSE, "idle timeout");
 }
 
-static void test_unknown_vhost_is_rejected(void **state)
+TEST(test_unknown_vhost_is_rejected)
 {
-    (void)state;
     reconnect();
     bytes_append(out, AMQP1_HEADER, AMQP1_HEADER_SIZE);
     SEND(OPEN, "[SS]", "test", "vhost:missing");
@@ -78,9 +75,8 @@ static void test_unknown_vhost_is_rejected(void **state)
     EXPECT(CLOSE, "amqp:not-found");
 }
 
-static void test_stopping_node_returns_messages_without_a_failure(void **state)
+TEST_WITH_STATE(test_stopping_node_returns_messages_without_a_failure, set_up, tear_down, &node)
 {
-    (void)state;
     send_message("m");
     amqp1_wire_flow(out, RECEIVER, 0, 1, false);
     EXPECT(TRANSFER, "");
@@ -91,17 +87,4 @@ static void test_stopping_node_returns_messages_without_a_failure(void **state)
     restart(1);
     EXPECT(TRANSFER, "");
     assert_null(strstr(c->text, "delivery-count=1"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ON_THREE_NODES(test_close_waits_for_earlier_outcomes),
-        ON_ONE_NODE(test_list_of_clients_shows_the_version),
-        ON_ONE_NODE(test_frames_that_would_harm_proton_close_the_connection),
-        ON_ONE_NODE(test_silent_client_is_closed),
-        ON_ONE_NODE(test_unknown_vhost_is_rejected),
-        ON_THREE_NODES(test_stopping_node_returns_messages_without_a_failure),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

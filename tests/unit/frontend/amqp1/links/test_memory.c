@@ -4,10 +4,11 @@
 #include "tests/unit/frontend/amqp1/links/fixture.h"
 #include <malloc.h>
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* A sanitizer's allocator reports no memory, so this test has an effect only without one. */
-static void test_burst_of_aborted_transfers_leaves_little_memory_in_proton(void **state)
+TEST(test_burst_of_aborted_transfers_leaves_little_memory_in_proton)
 {
-    (void)state;
     send_message("first");
     size_t before = mallinfo2().uordblks;
     for (unsigned i = 0; i < 4000; i++)
@@ -32,9 +33,8 @@ static void begin_with_little_memory(void)
     pool->capacity = pool->used + BEYOND_MEMORY * 400;
 }
 
-static void test_delivery_that_is_settled_in_a_transaction_frees_its_memory(void **state)
+TEST(test_delivery_that_is_settled_in_a_transaction_frees_its_memory)
 {
-    (void)state;
     begin_with_little_memory();
     amqp1_wire_flow(out, RECEIVER, 0, BEYOND_MEMORY, false);
     for (uint32_t i = 0; i < BEYOND_MEMORY; i++) {
@@ -45,9 +45,8 @@ static void test_delivery_that_is_settled_in_a_transaction_frees_its_memory(void
     EXPECT(DISPOSITION, "state=@accepted");
 }
 
-static void test_transaction_that_holds_all_memory_for_deliveries_gets_an_error(void **state)
+TEST(test_transaction_that_holds_all_memory_for_deliveries_gets_an_error)
 {
-    (void)state;
     uint64_t id = htobe64(1);
     begin_with_little_memory();
     amqp1_wire_flow(out, RECEIVER, 0, BEYOND_MEMORY, false);
@@ -101,9 +100,8 @@ static void check_estimate(const char *name)
     restart(0);
 }
 
-static void test_memory_of_endpoints_is_within_their_charge(void **state)
+TEST(test_memory_of_endpoints_is_within_their_charge)
 {
-    (void)state;
     static char text[33000];
     memset(text, 'x', sizeof text - 1);
     check_estimate("connection");
@@ -134,9 +132,8 @@ static void test_memory_of_endpoints_is_within_their_charge(void **state)
     check_estimate("many fields");
 }
 
-static void test_memory_of_deliveries_is_within_their_charge(void **state)
+TEST(test_memory_of_deliveries_is_within_their_charge)
 {
-    (void)state;
     static const char body[2 * AMQP1_CHUNK_BYTES];
     for (size_t size = 1; size <= sizeof body; size *= 4) {
         for (unsigned i = 0; i < 200; i++)
@@ -147,16 +144,4 @@ static void test_memory_of_deliveries_is_within_their_charge(void **state)
         SEND(DISPOSITION, "[oIIoDL[]]", true, 0, 199, true, D(ACCEPTED));
         check_estimate("outgoing");
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ON_ONE_NODE(test_burst_of_aborted_transfers_leaves_little_memory_in_proton),
-        ON_ONE_NODE(test_delivery_that_is_settled_in_a_transaction_frees_its_memory),
-        ON_ONE_NODE(test_transaction_that_holds_all_memory_for_deliveries_gets_an_error),
-        ON_ONE_NODE(test_memory_of_endpoints_is_within_their_charge),
-        ON_ONE_NODE(test_memory_of_deliveries_is_within_their_charge),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

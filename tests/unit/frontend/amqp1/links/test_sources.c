@@ -2,9 +2,10 @@
 #include "node/service/queues/definitions/definitions.h"
 #include "tests/unit/frontend/amqp1/links/fixture.h"
 
-static void test_deleted_queue_detaches_its_consumer(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_deleted_queue_detaches_its_consumer)
 {
-    (void)state;
     amqp_client_call(&node.client, METHOD(QUEUE_DELETE, .queue = TEXT("q")));
     EXPECT(DETACH, "amqp:resource-deleted");
 }
@@ -32,10 +33,9 @@ static bool has_shared_queue(void)
     return metadata_queue(m, VHOST_DEFAULT, "jms-global:s:shared") != NULL;
 }
 
-static void test_shared_subscription_ends_with_its_last_consumer(void **state)
+TEST_WITH_STATE(test_shared_subscription_ends_with_its_last_consumer, set_up, tear_down, &node)
 {
     struct amqp1_client members[2] = {0};
-    (void)state;
     join_shared(&members[0], 0);
     join_shared(&members[1], 1);
     amqp_client_publish(&node.client, "amq.topic", "news", "one");
@@ -60,10 +60,10 @@ static void test_shared_subscription_ends_with_its_last_consumer(void **state)
 }
 
 /* To its peers, a frozen node is one that has lost its power. */
-static void test_shared_subscription_outlives_the_freeze_of_its_last_consumers_node(void **state)
+TEST_WITH_STATE(test_shared_subscription_outlives_the_freeze_of_its_last_consumers_node, set_up, tear_down,
+                &node)
 {
     struct amqp1_client members[2] = {0};
-    (void)state;
     join_shared(&members[0], 1);
     join_shared(&members[1], 2);
     amqp_client_publish(&node.client, "amq.topic", "news", "held");
@@ -82,7 +82,7 @@ static void test_shared_subscription_outlives_the_freeze_of_its_last_consumers_n
     assert_false(has_shared_queue());
 }
 
-static void test_expiry_of_terminus_is_corrected_or_rejected(void **state)
+TEST(test_expiry_of_terminus_is_corrected_or_rejected)
 {
     static const struct {
         bool receives;
@@ -102,7 +102,6 @@ static void test_expiry_of_terminus_is_corrected_or_rejected(void **state)
         {true, NULL, 2, "never", 0, NULL},
         {false, NULL, 0, "connection-close", 0, NULL},
     };
-    (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         restart(0);
         if (cases[i].receives)
@@ -127,9 +126,8 @@ static void attach_with_filter(const char *address, const char *descriptor, cons
          value, D(TARGET));
 }
 
-static void test_unsupported_links_are_rejected(void **state)
+TEST(test_unsupported_links_are_rejected)
 {
-    (void)state;
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:distributed-transactions");
     EXPECT(DETACH, "XA");
     attach_with_filter("q", "example:filter", "x");
@@ -140,9 +138,8 @@ static void test_unsupported_links_are_rejected(void **state)
     send_message("the other links still work");
 }
 
-static void test_stream_is_read_from_an_offset(void **state)
+TEST(test_stream_is_read_from_an_offset)
 {
-    (void)state;
     amqp_client_declare(&node.client, "s", "x-queue-type=stream");
     amqp_client_publish(&node.client, "", "s", "one");
     amqp_client_publish(&node.client, "", "s", "two");
@@ -160,17 +157,4 @@ static void test_stream_is_read_from_an_offset(void **state)
     EXPECT(FLOW, "delivery-count=7, link-credit=0, drain=true");
     amqp1_wire_flow(out, OTHER, 7, 1, true);
     EXPECT(FLOW, "delivery-count=8, link-credit=0, drain=true");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ON_ONE_NODE(test_deleted_queue_detaches_its_consumer),
-        ON_THREE_NODES(test_shared_subscription_ends_with_its_last_consumer),
-        ON_THREE_NODES(test_shared_subscription_outlives_the_freeze_of_its_last_consumers_node),
-        ON_ONE_NODE(test_expiry_of_terminus_is_corrected_or_rejected),
-        ON_ONE_NODE(test_unsupported_links_are_rejected),
-        ON_ONE_NODE(test_stream_is_read_from_an_offset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

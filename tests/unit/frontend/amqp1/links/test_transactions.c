@@ -1,9 +1,10 @@
 /* Tests the transactions of AMQP 1.0. */
 #include "tests/unit/frontend/amqp1/links/fixture.h"
 
-static void test_transaction_outlives_its_consumer(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_transaction_outlives_its_consumer)
 {
-    (void)state;
     send_message("in");
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_flow(out, RECEIVER, 0, 2, false);
@@ -26,9 +27,8 @@ static void test_transaction_outlives_its_consumer(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
-static void test_reply_to_a_temporary_queue_that_is_gone_commits(void **state)
+TEST(test_reply_to_a_temporary_queue_that_is_gone_commits)
 {
-    (void)state;
     amqp1_wire_attach(out, OTHER, false, "amq.gen-gone");
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
@@ -55,11 +55,10 @@ static void fail_to_move(uint32_t delivery, uint32_t handle, const char *error)
     EXPECT(DISPOSITION, error);
 }
 
-static void test_commits_that_fail_on_a_full_disk_use_only_one_attempt(void **state)
+TEST(test_commits_that_fail_on_a_full_disk_use_only_one_attempt)
 {
     struct env_disk_usage usage;
     uint32_t delivery = 0;
-    (void)state;
     send_message("m");
     amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/unbound");
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
@@ -78,9 +77,8 @@ static void test_commits_that_fail_on_a_full_disk_use_only_one_attempt(void **st
     EXPECT(TRANSFER, "delivery-count=2]");
 }
 
-static void test_transaction_takes_more_messages_than_one_credit(void **state)
+TEST(test_transaction_takes_more_messages_than_one_credit)
 {
-    (void)state;
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
     EXPECT(DISPOSITION, "@declared");
@@ -108,9 +106,8 @@ static void commit(uint64_t id, const char *outcome)
     EXPECT(DISPOSITION, outcome);
 }
 
-static void test_acknowledgement_after_detach_fails_its_transaction(void **state)
+TEST(test_acknowledgement_after_detach_fails_its_transaction)
 {
-    (void)state;
     send_message("in");
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_flow(out, RECEIVER, 0, 1, false);
@@ -131,9 +128,8 @@ static void test_acknowledgement_after_detach_fails_its_transaction(void **state
     commit(2, "state=@accepted");
 }
 
-static void test_repeated_acknowledgement_does_not_fail_its_transaction(void **state)
+TEST(test_repeated_acknowledgement_does_not_fail_its_transaction)
 {
-    (void)state;
     send_message("in");
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_flow(out, RECEIVER, 0, 1, false);
@@ -145,9 +141,8 @@ static void test_repeated_acknowledgement_does_not_fail_its_transaction(void **s
     commit(1, "state=@accepted");
 }
 
-static void test_message_that_an_exchange_cannot_route_fails_its_transaction(void **state)
+TEST(test_message_that_an_exchange_cannot_route_fails_its_transaction)
 {
-    (void)state;
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/key");
     amqp1_wire_attach(out, OTHER + 1, false, "topic://nobody");
@@ -162,10 +157,9 @@ static void test_message_that_an_exchange_cannot_route_fails_its_transaction(voi
     assert_int_equal(ready_messages(), 1);
 }
 
-static void test_rejected_message_fails_its_transaction(void **state)
+TEST(test_rejected_message_fails_its_transaction)
 {
     struct bytes garbage = {0};
-    (void)state;
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
     EXPECT(DISPOSITION, "@declared");
@@ -179,10 +173,9 @@ static void test_rejected_message_fails_its_transaction(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
-static void test_link_that_fails_while_a_message_waits_fails_its_transaction(void **state)
+TEST(test_link_that_fails_while_a_message_waits_fails_its_transaction)
 {
     struct bytes message = {0};
-    (void)state;
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_attach(out, OTHER, false, NULL);
     amqp_client_declare(&node.client, "full", "x-max-length=1 x-overflow=reject-publish");
@@ -200,18 +193,16 @@ static void test_link_that_fails_while_a_message_waits_fails_its_transaction(voi
     EXPECT(DISPOSITION, "amqp:transaction:rollback");
 }
 
-static void test_transactional_acquisition_is_rejected(void **state)
+TEST(test_transactional_acquisition_is_rejected)
 {
-    (void)state;
     send_message("m");
     SEND(FLOW, "[IIIIIIInnn{sz}]", 0, 100, 0, 100, RECEIVER, 0, 1, "txn-id", (size_t)1, "1");
     EXPECT(DETACH, "amqp:not-implemented");
 }
 
-static void test_failed_commit_is_not_in_doubt_for_qpid_jms(void **state)
+TEST(test_failed_commit_is_not_in_doubt_for_qpid_jms)
 {
     struct bytes garbage = {0};
-    (void)state;
     restart_as_qpid_jms();
     amqp1_wire_attach_coordinator(out, COORDINATOR, "amqp:local-transactions");
     amqp1_wire_control(out, COORDINATOR, next_id++, 0, false);
@@ -221,22 +212,4 @@ static void test_failed_commit_is_not_in_doubt_for_qpid_jms(void **state)
     EXPECT(DISPOSITION, "amqp:decode-error");
     amqp1_wire_control(out, COORDINATOR, next_id++, 1, false);
     EXPECT(DISPOSITION, "amqp:precondition-failed");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ON_ONE_NODE(test_transaction_outlives_its_consumer),
-        ON_ONE_NODE(test_reply_to_a_temporary_queue_that_is_gone_commits),
-        ON_ONE_NODE(test_commits_that_fail_on_a_full_disk_use_only_one_attempt),
-        ON_ONE_NODE(test_transaction_takes_more_messages_than_one_credit),
-        ON_ONE_NODE(test_acknowledgement_after_detach_fails_its_transaction),
-        ON_ONE_NODE(test_repeated_acknowledgement_does_not_fail_its_transaction),
-        ON_ONE_NODE(test_message_that_an_exchange_cannot_route_fails_its_transaction),
-        ON_ONE_NODE(test_rejected_message_fails_its_transaction),
-        ON_ONE_NODE(test_link_that_fails_while_a_message_waits_fails_its_transaction),
-        ON_ONE_NODE(test_transactional_acquisition_is_rejected),
-        ON_ONE_NODE(test_failed_commit_is_not_in_doubt_for_qpid_jms),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,9 +2,10 @@
 #include "node/frontend/amqp1/connection.h"
 #include "tests/unit/frontend/amqp1/links/fixture.h"
 
-static void test_transfer_without_quorum_is_not_accepted(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST_WITH_STATE(test_transfer_without_quorum_is_not_accepted, set_up, tear_down, &node)
 {
-    (void)state;
     send_message("first");
     local_nodes_stop_node(&node.cluster, 1, false);
     local_nodes_stop_node(&node.cluster, 2, false);
@@ -16,9 +17,8 @@ static void test_transfer_without_quorum_is_not_accepted(void **state)
     EXPECT(DETACH, "closed=true]");
 }
 
-static void test_credit_limits_deliveries_and_drain_returns_the_rest(void **state)
+TEST(test_credit_limits_deliveries_and_drain_returns_the_rest)
 {
-    (void)state;
     amqp_client_publish(&node.client, "", "q", "one");
     amqp_client_publish(&node.client, "", "q", "two");
     amqp1_wire_flow(out, RECEIVER, 0, 1, false);
@@ -32,17 +32,15 @@ static void test_credit_limits_deliveries_and_drain_returns_the_rest(void **stat
     amqp_client_get(&node.client, "q", "three");
 }
 
-static void test_largest_credit_and_window_allow_deliveries(void **state)
+TEST(test_largest_credit_and_window_allow_deliveries)
 {
-    (void)state;
     send_message("m");
     SEND(FLOW, "[IIIIIII]", 0, UINT32_MAX, 0, UINT32_MAX, RECEIVER, 0, UINT32_MAX);
     EXPECT(TRANSFER, "");
 }
 
-static void test_unsettled_outcome_is_confirmed_after_its_commit(void **state)
+TEST_WITH_STATE(test_unsettled_outcome_is_confirmed_after_its_commit, set_up, tear_down, &node)
 {
-    (void)state;
     send_message("first");
     send_message("second");
     amqp1_wire_flow(out, RECEIVER, 0, 2, false);
@@ -61,9 +59,8 @@ static void test_unsettled_outcome_is_confirmed_after_its_commit(void **state)
     EXPECT(DETACH, "closed=true]");
 }
 
-static void test_message_that_an_exchange_cannot_route_is_released(void **state)
+TEST(test_message_that_an_exchange_cannot_route_is_released)
 {
-    (void)state;
     amqp1_wire_attach(out, OTHER, false, "/exchanges/amq.direct/key");
     amqp1_wire_send(out, OTHER, next_id++, 0, amqp_text_of("unroutable"));
     EXPECT(DISPOSITION, "@released");
@@ -75,9 +72,8 @@ static void test_message_that_an_exchange_cannot_route_is_released(void **state)
     EXPECT(DISPOSITION, "@accepted");
 }
 
-static void test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit(void **state)
+TEST(test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit)
 {
-    (void)state;
     amqp_client_declare(&node.client, "jobs", "x-queue-type=quorum x-delivery-limit=-1");
     amqp_client_publish(&node.client, "", "jobs", "poison");
     amqp_client_publish(&node.client, "", "jobs", "next");
@@ -92,9 +88,8 @@ static void test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit(v
     amqp_client_get(&node.client, "jobs", "poison");
 }
 
-static void test_only_failures_and_lost_connections_use_attempts(void **state)
+TEST(test_only_failures_and_lost_connections_use_attempts)
 {
-    (void)state;
     send_message("m");
     amqp1_wire_flow(out, RECEIVER, 0, 10, false);
     EXPECT(TRANSFER, "first-acquirer=true");
@@ -114,10 +109,9 @@ static void test_only_failures_and_lost_connections_use_attempts(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
-static void test_parts_are_joined_unless_aborted_or_too_large(void **state)
+TEST(test_parts_are_joined_unless_aborted_or_too_large)
 {
     static char filler[100000];
-    (void)state;
     SEND(TRANSFER, "[IIzIoo]", SENDER, 0, (size_t)1, "a", 0, false, true);
     SEND(TRANSFER, "[Innnnnnnno]", SENDER, true);
     amqp1_wire_frame(out, AMQP1_TRANSFER, &(struct bytes){(uint8_t[]){0, 0x53, 0x75}, 3, 3}, "[IIzIoo]",
@@ -133,10 +127,9 @@ static void test_parts_are_joined_unless_aborted_or_too_large(void **state)
     assert_int_equal(ready_messages(), 0);
 }
 
-static void test_closed_session_window_holds_back_a_large_message(void **state)
+TEST(test_closed_session_window_holds_back_a_large_message)
 {
     static char body[5 * AMQP1_CHUNK_BYTES];
-    (void)state;
     memset(body, 'x', sizeof(body) - 1);
     send_message(body);
     send_message("next");
@@ -151,10 +144,9 @@ static void test_closed_session_window_holds_back_a_large_message(void **state)
     EXPECT(TRANSFER, "next");
 }
 
-static void test_detach_during_a_message_does_not_complete_it(void **state)
+TEST(test_detach_during_a_message_does_not_complete_it)
 {
     static char body[5 * AMQP1_CHUNK_BYTES];
-    (void)state;
     memset(body, 'x', sizeof(body) - 1);
     send_message(body);
     SEND(FLOW, "[IIIIIII]", 0, 1, 0, 100, RECEIVER, 0, 10);
@@ -166,9 +158,8 @@ static void test_detach_during_a_message_does_not_complete_it(void **state)
     assert_int_equal(ready_messages(), 1);
 }
 
-static void test_link_with_the_higher_priority_gets_the_messages(void **state)
+TEST(test_link_with_the_higher_priority_gets_the_messages)
 {
-    (void)state;
     int priority = 1;
     for (const struct instruction *row = instructions; row->name != NULL; row++) {
         if ((row->places & IN_ATTACH) == 0)
@@ -189,10 +180,9 @@ static void test_link_with_the_higher_priority_gets_the_messages(void **state)
 }
 
 /* Ten messages are five seconds' worth of each quota, of which one second and one message are a burst. */
-static void test_quotas_delay_a_sender_and_a_receiver(void **state)
+TEST(test_quotas_delay_a_sender_and_a_receiver)
 {
     static char body[1001];
-    (void)state;
     struct traffic_quota *quotas = node.cluster.nodes[0]->server.service->sessions.quotas;
     quotas[QUOTA_PRODUCE].default_bytes_per_s = quotas[QUOTA_FETCH].default_bytes_per_s = 2000;
     restart(0);
@@ -215,9 +205,8 @@ static void release(uint32_t id, const char *body, bool has_failed)
     assert_int_equal(strstr(c->text, "delivery-count=1") != NULL, has_failed);
 }
 
-static void test_release_by_a_failed_jms_listener_uses_an_attempt(void **state)
+TEST(test_release_by_a_failed_jms_listener_uses_an_attempt)
 {
-    (void)state;
     restart_as_qpid_jms();
     send_message("poison");
     send_message("prefetched");
@@ -230,9 +219,8 @@ static void test_release_by_a_failed_jms_listener_uses_an_attempt(void **state)
     release(2, "prefetched", false);
 }
 
-static void test_prefetched_jms_message_keeps_its_place_after_many_releases(void **state)
+TEST(test_prefetched_jms_message_keeps_its_place_after_many_releases)
 {
-    (void)state;
     restart_as_qpid_jms();
     send_message("first");
     send_message("second");
@@ -248,9 +236,8 @@ static void test_prefetched_jms_message_keeps_its_place_after_many_releases(void
     }
 }
 
-static void test_undeliverable_message_is_dead_lettered_with_an_error(void **state)
+TEST(test_undeliverable_message_is_dead_lettered_with_an_error)
 {
-    (void)state;
     amqp1_wire_attach(out, OTHER, true, "jms");
     amqp1_wire_flow(out, OTHER, 0, 1, false);
     EXPECT(ATTACH, "");
@@ -261,26 +248,4 @@ static void test_undeliverable_message_is_dead_lettered_with_an_error(void **sta
     amqp1_wire_attach(out, OTHER + 1, true, "jms.dead");
     amqp1_wire_flow(out, OTHER + 1, 0, 1, false);
     EXPECT(TRANSFER, "has expired in the client");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        ON_THREE_NODES(test_transfer_without_quorum_is_not_accepted),
-        ON_ONE_NODE(test_credit_limits_deliveries_and_drain_returns_the_rest),
-        ON_ONE_NODE(test_largest_credit_and_window_allow_deliveries),
-        ON_THREE_NODES(test_unsettled_outcome_is_confirmed_after_its_commit),
-        ON_ONE_NODE(test_message_that_an_exchange_cannot_route_is_released),
-        ON_ONE_NODE(test_release_puts_a_message_last_in_a_quorum_queue_without_a_limit),
-        ON_ONE_NODE(test_only_failures_and_lost_connections_use_attempts),
-        ON_ONE_NODE(test_parts_are_joined_unless_aborted_or_too_large),
-        ON_ONE_NODE(test_closed_session_window_holds_back_a_large_message),
-        ON_ONE_NODE(test_detach_during_a_message_does_not_complete_it),
-        ON_ONE_NODE(test_link_with_the_higher_priority_gets_the_messages),
-        ON_ONE_NODE(test_quotas_delay_a_sender_and_a_receiver),
-        ON_ONE_NODE(test_release_by_a_failed_jms_listener_uses_an_attempt),
-        ON_ONE_NODE(test_prefetched_jms_message_keeps_its_place_after_many_releases),
-        ON_ONE_NODE(test_undeliverable_message_is_dead_lettered_with_an_error),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

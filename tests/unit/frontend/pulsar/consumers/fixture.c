@@ -31,9 +31,8 @@ static int open_cluster(void (*configure)(struct node_config *))
     return 0;
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
-    (void)state;
     return open_cluster(pulsar_enable);
 }
 
@@ -44,9 +43,8 @@ static void shrink_caches(struct node_config *c)
     c->cache_bytes = 1;
 }
 
-int set_up_with_small_caches(void **state)
+int set_up_with_small_caches(void **)
 {
-    (void)state;
     return open_cluster(shrink_caches);
 }
 
@@ -56,9 +54,8 @@ uint64_t settled_read_bytes(void)
     return sim_disk_read_bytes(cluster->hosts[leader]);
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     pulsar_client_close(a);
     pulsar_client_close(b);
     publisher_destroy(publisher.publisher);

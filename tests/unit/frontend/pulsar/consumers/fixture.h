@@ -6,17 +6,14 @@
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/pulsar_client.h"
 #include "tests/unit/support/router_clients.h"
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 #define TYPE(name)         PULSAR__COMMAND__TYPE__##name
 #define SUBSCRIPTION(name) subscription_of(PULSAR__SUBSCRIBE__TYPE__##name)
 #define EXPECT(c, ...)     expect_offsets(c, (const int64_t[]){__VA_ARGS__, -1})
 #define ENTRY(offset)      (INT64_C(1000000) * (offset) + 999998)
-#define TEST(name)         cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 extern struct local_nodes *const cluster;
 extern struct client admin;

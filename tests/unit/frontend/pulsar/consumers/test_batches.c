@@ -59,9 +59,10 @@ static int set_up_producer(void **state)
     return 0;
 }
 
-static void test_batch_exceeds_the_permits_of_one_shared_consumer(void **state)
+TEST_FIXTURE(set_up_producer, tear_down);
+
+TEST(test_batch_exceeds_the_permits_of_one_shared_consumer)
 {
-    (void)state;
     Pulsar__MessageId first = send_batch("abcde"), second = send_batch("abc"), third = send_batch("a");
     subscribe(a, SUBSCRIPTION(SHARED), 0);
     subscribe(b, SUBSCRIPTION(SHARED), 1);
@@ -75,9 +76,8 @@ static void test_batch_exceeds_the_permits_of_one_shared_consumer(void **state)
     expect_batch(a, third, COMPLETE);
 }
 
-static void test_limit_on_unacknowledged_messages_is_announced_and_cuts_no_batch(void **state)
+TEST(test_limit_on_unacknowledged_messages_is_announced_and_cuts_no_batch)
 {
-    (void)state;
     struct env *env = sim_host_env(cluster->hosts[(leader + 1) % 3]);
     limit_override(env, LIMIT_UNACKNOWLEDGED_MESSAGES, 4);
     Pulsar__MessageId first = send_batch("aaa"), second = send_batch("aaa");
@@ -96,9 +96,8 @@ static void test_limit_on_unacknowledged_messages_is_announced_and_cuts_no_batch
     assert_int_equal(limit_used(env, LIMIT_UNACKNOWLEDGED_MESSAGES), 0);
 }
 
-static void test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease(void **state)
+TEST(test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease)
 {
-    (void)state;
     limit_override(sim_host_env(cluster->hosts[leader]), LIMIT_PARTITION_RANGES, 8); /* 32 messages. */
     Pulsar__MessageId id = send_batch(memset((char[35]){0}, 'a', 34));
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 100);
@@ -117,9 +116,8 @@ static void test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease(
     expect_batch(a, id, INT64_C(3) << 32);
 }
 
-static void test_id_of_a_redelivery_covers_no_message_that_the_client_still_holds(void **state)
+TEST(test_id_of_a_redelivery_covers_no_message_that_the_client_still_holds)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch("aaa");
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 100);
     expect_batch(a, id, COMPLETE);
@@ -127,9 +125,8 @@ static void test_id_of_a_redelivery_covers_no_message_that_the_client_still_hold
     assert_int_equal(receive(a)->delivery->id->entry, ENTRY(2));
 }
 
-static void test_cumulative_acknowledgement_skips_more_than_one_step_reads(void **state)
+TEST(test_cumulative_acknowledgement_skips_more_than_one_step_reads)
 {
-    (void)state;
     for (unsigned i = 0; i < 5; i++)
         send_batch(memset((char[2001]){0}, 'a', 2000));
     Pulsar__MessageId last = send_batch("aaa");
@@ -140,9 +137,8 @@ static void test_cumulative_acknowledgement_skips_more_than_one_step_reads(void 
     expect_batch(a, last, 4);
 }
 
-static void test_redelivery_keeps_the_id_and_omits_acknowledged_indexes(void **state)
+TEST(test_redelivery_keeps_the_id_and_omits_acknowledged_indexes)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch("abcde");
     subscribe(a, SUBSCRIPTION(SHARED), 100);
     expect_batch(a, id, COMPLETE);
@@ -169,9 +165,8 @@ static void redeliver_batch(Pulsar__MessageId id)
     pulsar_client_send(a, TYPE(REDELIVER), &command);
 }
 
-static void test_redelivery_count_survives_the_acknowledgement_of_another_index(void **state)
+TEST(test_redelivery_count_survives_the_acknowledgement_of_another_index)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch("abc");
     subscribe(a, SUBSCRIPTION(SHARED), 100);
     expect_batch(a, id, COMPLETE);
@@ -207,21 +202,18 @@ static void expect_priority_despite_gap(int64_t ack_set, uint32_t spare_permits)
     }
 }
 
-static void test_consumer_keeps_its_priority_while_its_gaps_are_checked(void **state)
+TEST(test_consumer_keeps_its_priority_while_its_gaps_are_checked)
 {
-    (void)state;
     expect_priority_despite_gap(0x5, 0);
 }
 
-static void test_consumer_keeps_its_priority_while_a_batch_lacks_its_end(void **state)
+TEST(test_consumer_keeps_its_priority_while_a_batch_lacks_its_end)
 {
-    (void)state;
     expect_priority_despite_gap(0x3, 100);
 }
 
-static void test_producers_id_acknowledges_its_batch_through_any_consumer(void **state)
+TEST(test_producers_id_acknowledges_its_batch_through_any_consumer)
 {
-    (void)state;
     Pulsar__MessageId ids[4];
     for (unsigned i = 0; i < 4; i++)
         ids[i] = send_batch("abc");
@@ -238,9 +230,8 @@ static void test_producers_id_acknowledges_its_batch_through_any_consumer(void *
     expect_silence(b);
 }
 
-static void test_cumulative_acknowledgement_ends_before_or_within_a_batch(void **state)
+TEST(test_cumulative_acknowledgement_ends_before_or_within_a_batch)
 {
-    (void)state;
     Pulsar__MessageId first = send_batch("ab"), second = send_batch("abc"), before = second;
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 100);
     expect_batch(a, first, COMPLETE);
@@ -278,9 +269,8 @@ static uint32_t divide_alphabet(void)
     return other;
 }
 
-static void test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered(void **state)
+TEST(test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch(ALPHABET);
     const uint32_t other = divide_alphabet();
     assert_false(acknowledge_id(a, id, false));
@@ -306,21 +296,18 @@ static void acknowledge_after_division(bool leaves_one)
     assert_int_equal(receive_parts(b), left);
 }
 
-static void test_id_from_before_a_reconnect_covers_the_divided_batch(void **state)
+TEST(test_id_from_before_a_reconnect_covers_the_divided_batch)
 {
-    (void)state;
     acknowledge_after_division(false);
 }
 
-static void test_ack_set_from_before_a_reconnect_covers_exactly_its_indexes(void **state)
+TEST(test_ack_set_from_before_a_reconnect_covers_exactly_its_indexes)
 {
-    (void)state;
     acknowledge_after_division(true);
 }
 
-static void test_producers_id_removes_an_undelivered_batch_with_several_keys(void **state)
+TEST(test_producers_id_removes_an_undelivered_batch_with_several_keys)
 {
-    (void)state;
     Pulsar__MessageId first = send_batch("abc"), second = send_batch("abc");
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 0);
     assert_true(acknowledge_id(a, first, false));
@@ -328,9 +315,8 @@ static void test_producers_id_removes_an_undelivered_batch_with_several_keys(voi
     expect_batch(a, second, COMPLETE);
 }
 
-static void test_reader_that_starts_in_a_divided_batch_continues_with_its_ids(void **state)
+TEST(test_reader_that_starts_in_a_divided_batch_continues_with_its_ids)
 {
-    (void)state;
     send_batch("abc");
     for (int64_t offset = 0; offset < 3; offset++) {
         Pulsar__MessageId start = id_of(offset);
@@ -344,9 +330,8 @@ static void test_reader_that_starts_in_a_divided_batch_continues_with_its_ids(vo
     assert_int_equal(last_id(a)->last->entry, id.entry);
 }
 
-static void test_last_id_is_not_below_those_of_a_divided_batch(void **state)
+TEST(test_last_id_is_not_below_those_of_a_divided_batch)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch("abc");
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 0);
     assert_int_equal(last_id(a)->last->entry, id.entry);
@@ -354,9 +339,8 @@ static void test_last_id_is_not_below_those_of_a_divided_batch(void **state)
     assert_int_equal(last_id(a)->last->entry, ENTRY(2));
 }
 
-static void test_id_of_a_complete_delivery_still_covers_the_divided_batch(void **state)
+TEST(test_id_of_a_complete_delivery_still_covers_the_divided_batch)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch(ALPHABET);
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 1);
     expect_batch(a, id, COMPLETE);
@@ -369,9 +353,8 @@ static void test_id_of_a_complete_delivery_still_covers_the_divided_batch(void *
     expect_silence(b);
 }
 
-static void test_batch_with_several_keys_keeps_its_id_after_an_acknowledged_index(void **state)
+TEST(test_batch_with_several_keys_keeps_its_id_after_an_acknowledged_index)
 {
-    (void)state;
     Pulsar__MessageId id = send_batch("abcde");
     subscribe(a, SUBSCRIPTION(KEY_SHARED), 100);
     expect_batch(a, id, COMPLETE);
@@ -380,9 +363,8 @@ static void test_batch_with_several_keys_keeps_its_id_after_an_acknowledged_inde
     expect_batch(a, id, 0xa);
 }
 
-static void test_limit_below_the_size_of_a_batch_divides_it(void **state)
+TEST(test_limit_below_the_size_of_a_batch_divides_it)
 {
-    (void)state;
     send_batch("abc");
     visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest max-in-flight=2");
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 2);
@@ -403,18 +385,16 @@ static void publish_as_part(const char *place)
     test_publisher_confirm(&publisher);
 }
 
-static void test_batch_header_without_its_neighbors_hides_no_message(void **state)
+TEST_WITH(test_batch_header_without_its_neighbors_hides_no_message, set_up, tear_down)
 {
-    (void)state;
     publish_as_part("0/3");
     publish(2);
     subscribe(a, SUBSCRIPTION(SHARED), 10);
     EXPECT(a, 0, 1, 2);
 }
 
-static void test_redelivery_leaves_the_start_of_an_incomplete_batch_waiting(void **state)
+TEST_WITH(test_redelivery_leaves_the_start_of_an_incomplete_batch_waiting, set_up, tear_down)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 10);
     publish(1);
     publish_as_part("0/3");
@@ -427,9 +407,8 @@ static void test_redelivery_leaves_the_start_of_an_incomplete_batch_waiting(void
     assert_true(d->n_ack_set == 0 && a->frame.metadata->batch_size == 3);
 }
 
-static void test_reader_and_seek_start_at_a_producers_id(void **state)
+TEST(test_reader_and_seek_start_at_a_producers_id)
 {
-    (void)state;
     Pulsar__MessageId next = send_batch("ab"), id = send_batch("abc"), rest = leaving(id, 6);
     next.entry++;
     subscribe(a, reader_at(&next), 1);
@@ -448,9 +427,8 @@ static void test_reader_and_seek_start_at_a_producers_id(void **state)
     expect_batch(b, id, 6);
 }
 
-static void test_consumers_that_a_seek_has_closed_acknowledge_nothing(void **state)
+TEST(test_consumers_that_a_seek_has_closed_acknowledge_nothing)
 {
-    (void)state;
     Pulsar__MessageId first = send_batch("ab"), second = send_batch("ab");
     subscribe(a, SUBSCRIPTION(FAILOVER), 0);
     subscribe(b, SUBSCRIPTION(FAILOVER), 0);
@@ -463,9 +441,8 @@ static void test_consumers_that_a_seek_has_closed_acknowledge_nothing(void **sta
     expect_batch(a, second, COMPLETE);
 }
 
-static void test_seek_goes_by_the_delivered_publish_time(void **state)
+TEST(test_seek_goes_by_the_delivered_publish_time)
 {
-    (void)state;
     const int64_t past_ms = env_wall_ms(cluster->env) - 60000;
     send_at("ab", past_ms);
     Pulsar__MessageId second = send_at("ab", past_ms + 1), from_wrong_clock = send_at("ab", 1000);
@@ -478,9 +455,8 @@ static void test_seek_goes_by_the_delivered_publish_time(void **state)
     assert_true((int64_t)a->frame.metadata->publish_time_ms > past_ms + 1);
 }
 
-static void test_failed_seek_has_a_code_that_no_client_retries(void **state)
+TEST(test_failed_seek_has_a_code_that_no_client_retries)
 {
-    (void)state;
     subscribe(a, reader_at(NULL), 0);
     pulsar_client_close(b);
     local_nodes_kill_node(cluster, leader);
@@ -488,39 +464,4 @@ static void test_failed_seek_has_a_code_that_no_client_retries(void **state)
     Pulsar__Seek command = PULSAR__SEEK__INIT;
     command.has_publish_time_ms = true;
     assert_int_equal(call(a, TYPE(SEEK), &command)->error->code, PULSAR__CODE__UNKNOWN);
-}
-
-#define BATCH_TEST(name) cmocka_unit_test_setup_teardown(name, set_up_producer, tear_down)
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        BATCH_TEST(test_batch_exceeds_the_permits_of_one_shared_consumer),
-        BATCH_TEST(test_cumulative_acknowledgement_skips_more_than_one_step_reads),
-        BATCH_TEST(test_limit_on_unacknowledged_messages_is_announced_and_cuts_no_batch),
-        BATCH_TEST(test_acknowledgement_spares_the_rest_that_the_queue_could_not_lease),
-        BATCH_TEST(test_id_of_a_redelivery_covers_no_message_that_the_client_still_holds),
-        BATCH_TEST(test_redelivery_keeps_the_id_and_omits_acknowledged_indexes),
-        BATCH_TEST(test_redelivery_count_survives_the_acknowledgement_of_another_index),
-        BATCH_TEST(test_consumer_keeps_its_priority_while_its_gaps_are_checked),
-        BATCH_TEST(test_consumer_keeps_its_priority_while_a_batch_lacks_its_end),
-        BATCH_TEST(test_producers_id_acknowledges_its_batch_through_any_consumer),
-        BATCH_TEST(test_cumulative_acknowledgement_ends_before_or_within_a_batch),
-        BATCH_TEST(test_id_of_a_divided_batch_covers_its_parts_once_they_are_delivered),
-        BATCH_TEST(test_id_from_before_a_reconnect_covers_the_divided_batch),
-        BATCH_TEST(test_ack_set_from_before_a_reconnect_covers_exactly_its_indexes),
-        BATCH_TEST(test_producers_id_removes_an_undelivered_batch_with_several_keys),
-        BATCH_TEST(test_reader_that_starts_in_a_divided_batch_continues_with_its_ids),
-        BATCH_TEST(test_last_id_is_not_below_those_of_a_divided_batch),
-        BATCH_TEST(test_id_of_a_complete_delivery_still_covers_the_divided_batch),
-        BATCH_TEST(test_batch_with_several_keys_keeps_its_id_after_an_acknowledged_index),
-        BATCH_TEST(test_limit_below_the_size_of_a_batch_divides_it),
-        TEST(test_batch_header_without_its_neighbors_hides_no_message),
-        TEST(test_redelivery_leaves_the_start_of_an_incomplete_batch_waiting),
-        BATCH_TEST(test_reader_and_seek_start_at_a_producers_id),
-        BATCH_TEST(test_consumers_that_a_seek_has_closed_acknowledge_nothing),
-        BATCH_TEST(test_seek_goes_by_the_delivered_publish_time),
-        BATCH_TEST(test_failed_seek_has_a_code_that_no_client_retries),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,9 +9,10 @@ static void expect_padding(int32_t count)
     assert_int_equal(a->frame.metadata->batch_size, count);
 }
 
-static void test_consumer_keeps_its_messages_only_while_it_answers_probes(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_consumer_keeps_its_messages_only_while_it_answers_probes)
 {
-    (void)state;
     publish(3);
     connect_as(a, leader, GO);
     subscribe(a, SUBSCRIPTION(FAILOVER), 2);
@@ -27,12 +28,4 @@ static void test_consumer_keeps_its_messages_only_while_it_answers_probes(void *
     expect_silence(a);
     flow(a, 2);
     assert_non_null(receive(a)->close_consumer);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_consumer_keeps_its_messages_only_while_it_answers_probes),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,9 +46,10 @@ static void expect_resumption(void)
     expect_delivery(a, 0);
 }
 
-static void test_consumer_waits_for_a_seek_on_another_node(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_consumer_waits_for_a_seek_on_another_node)
 {
-    (void)state;
     seek_both(SUBSCRIPTION(SHARED));
     local_nodes_start_node(cluster, stopped);
     assert_non_null(receive(b)->close_consumer);
@@ -57,17 +58,15 @@ static void test_consumer_waits_for_a_seek_on_another_node(void **state)
     expect_resumption();
 }
 
-static void test_reader_waits_until_the_seek_is_abandoned(void **state)
+TEST(test_reader_waits_until_the_seek_is_abandoned)
 {
-    (void)state;
     seek_both(reader_at(NULL));
     pulsar_client_close(b);
     expect_resumption();
 }
 
-static void test_consumer_with_another_name_does_not_wait(void **state)
+TEST(test_consumer_with_another_name_does_not_wait)
 {
-    (void)state;
     seek_both(SUBSCRIPTION(SHARED));
     connect_as(a, leader, JAVA);
     on_t.consumer_name = PULSAR_TEXT("other");
@@ -76,9 +75,8 @@ static void test_consumer_with_another_name_does_not_wait(void **state)
     expect_resumption();
 }
 
-static void test_seek_by_time_waits_a_while_for_those_of_the_other_partitions(void **state)
+TEST(test_seek_by_time_waits_a_while_for_those_of_the_other_partitions)
 {
-    (void)state;
     Pulsar__Subscribe first = SUBSCRIPTION(SHARED), second = first;
     first.topic = PULSAR_TEXT("persistent://public/default/wide-partition-0");
     second.topic = PULSAR_TEXT("persistent://public/default/wide-partition-1");
@@ -98,15 +96,4 @@ static void test_seek_by_time_waits_a_while_for_those_of_the_other_partitions(vo
     second.consumer_name = PULSAR_TEXT("alone");
     subscribe(b, second, 0);
     seek(b, NULL, 0);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_consumer_waits_for_a_seek_on_another_node),
-        TEST(test_reader_waits_until_the_seek_is_abandoned),
-        TEST(test_consumer_with_another_name_does_not_wait),
-        TEST(test_seek_by_time_waits_a_while_for_those_of_the_other_partitions),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

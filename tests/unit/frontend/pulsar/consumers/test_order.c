@@ -18,9 +18,10 @@ static void publish_keyed(int64_t delay_ms, unsigned count)
     test_publisher_confirm(&publisher);
 }
 
-static void test_delay_follows_the_current_consumer_and_blocks_no_key(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_delay_follows_the_current_consumer_and_blocks_no_key)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     publish_keyed(0, 1);
     publish_keyed(DELAY_MS, 2);
@@ -36,9 +37,8 @@ static void test_delay_follows_the_current_consumer_and_blocks_no_key(void **sta
     EXPECT(a, 1, 4);
 }
 
-static void test_ordered_consumer_gets_waiting_messages_by_offset_and_only_once(void **state)
+TEST(test_ordered_consumer_gets_waiting_messages_by_offset_and_only_once)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     publish_keyed(DELAY_MS, 1);
     EXPECT(a, 0);
@@ -64,10 +64,9 @@ static void test_ordered_consumer_gets_waiting_messages_by_offset_and_only_once(
     EXPECT(a, 9);
 }
 
-static void test_long_delayed_backlog_stays_in_order_across_an_election(void **state)
+TEST(test_long_delayed_backlog_stays_in_order_across_an_election)
 {
     enum { COUNT = 2500 };
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 1);
     publish_keyed(1000 * DELAY_MS, COUNT);
     publish_keyed(0, 1);
@@ -82,9 +81,8 @@ static void test_long_delayed_backlog_stays_in_order_across_an_election(void **s
     expect_silence(a);
 }
 
-static void test_overdue_message_keeps_its_position(void **state)
+TEST(test_overdue_message_keeps_its_position)
 {
-    (void)state;
     for (unsigned i = 0; i < 3; i++) {
         publish_keyed(0, 1);
         publish_keyed(2000, 1);
@@ -100,10 +98,9 @@ static void test_overdue_message_keeps_its_position(void **state)
     EXPECT(a, 3, 7, 11);
 }
 
-static void test_backlog_does_not_overtake_many_due_messages(void **state)
+TEST(test_backlog_does_not_overtake_many_due_messages)
 {
     enum { COUNT = 1500 };
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 0);
     publish_keyed(DELAY_MS, COUNT);
     publish_keyed(0, 1);
@@ -120,9 +117,8 @@ static void publish_large(unsigned count)
         publish(1);
 }
 
-static void test_lower_priority_gets_only_what_exceeds_the_permits_of_a_better_one(void **state)
+TEST(test_lower_priority_gets_only_what_exceeds_the_permits_of_a_better_one)
 {
-    (void)state;
     Pulsar__Subscribe lower = SUBSCRIPTION(SHARED);
     lower.has_priority_level = true;
     lower.priority_level = 1;
@@ -137,10 +133,9 @@ static void test_lower_priority_gets_only_what_exceeds_the_permits_of_a_better_o
     expect_delivery(b, 6);
 }
 
-static void test_better_consumer_that_stops_reading_does_not_stop_the_others(void **state)
+TEST(test_better_consumer_that_stops_reading_does_not_stop_the_others)
 {
     static struct test_receiver better;
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 10);
     uint64_t id = visitor_declare(&visitor, "pulsar:t:s", "topic=t");
     test_receiver_open(&better, &visitor,
@@ -153,9 +148,8 @@ static void test_better_consumer_that_stops_reading_does_not_stop_the_others(voi
     test_receiver_close(&better);
 }
 
-static void test_ordered_consumer_of_a_queue_with_priorities_is_rejected(void **state)
+TEST(test_ordered_consumer_of_a_queue_with_priorities_is_rejected)
 {
-    (void)state;
     visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest priorities=2");
     assert_int_equal(rejection_of(a, SUBSCRIPTION(EXCLUSIVE)), PULSAR__CODE__NOT_ALLOWED);
     subscribe(a, SUBSCRIPTION(SHARED), 10);
@@ -167,11 +161,10 @@ static void on_canceled(struct source_req *req, int status)
     req->data = req;
 }
 
-static void test_cumulative_acknowledgement_skips_what_another_protocol_has_returned(void **state)
+TEST(test_cumulative_acknowledgement_skips_what_another_protocol_has_returned)
 {
     static struct test_receiver other;
     struct source_req cancellation = {0};
-    (void)state;
     uint64_t id = visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest backoff-on=none");
     test_receiver_open(
         &other, &visitor,
@@ -190,9 +183,8 @@ static void test_cumulative_acknowledgement_skips_what_another_protocol_has_retu
     EXPECT(a, 0);
 }
 
-static void test_acknowledgement_cancels_a_waiting_message_but_no_future_one(void **state)
+TEST(test_acknowledgement_cancels_a_waiting_message_but_no_future_one)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 0);
     publish_keyed(DELAY_MS, 2);
     publish_keyed(0, 3);
@@ -210,9 +202,8 @@ static void test_acknowledgement_cancels_a_waiting_message_but_no_future_one(voi
     EXPECT(a, 7);
 }
 
-static void test_cumulative_acknowledgement_skips_a_backlog_before_the_close(void **state)
+TEST(test_cumulative_acknowledgement_skips_a_backlog_before_the_close)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 1);
     publish_keyed(DELAY_MS, 2);
     publish_keyed(0, 50);
@@ -234,9 +225,8 @@ static void test_cumulative_acknowledgement_skips_a_backlog_before_the_close(voi
     expect_silence(b);
 }
 
-static void test_early_acknowledgement_fails_at_the_limit_on_skipped_ranges(void **state)
+TEST(test_early_acknowledgement_fails_at_the_limit_on_skipped_ranges)
 {
-    (void)state;
     limit_override(sim_host_env(cluster->hosts[leader]), LIMIT_SKIPPED_RANGES, 1);
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 0);
     publish(6);
@@ -245,23 +235,4 @@ static void test_early_acknowledgement_fails_at_the_limit_on_skipped_ranges(void
     assert_true(acknowledge(a, 3, true));
     flow(a, 10);
     EXPECT(a, 4, 5);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_acknowledgement_cancels_a_waiting_message_but_no_future_one),
-        TEST(test_cumulative_acknowledgement_skips_a_backlog_before_the_close),
-        TEST(test_early_acknowledgement_fails_at_the_limit_on_skipped_ranges),
-        TEST(test_delay_follows_the_current_consumer_and_blocks_no_key),
-        TEST(test_ordered_consumer_gets_waiting_messages_by_offset_and_only_once),
-        TEST(test_long_delayed_backlog_stays_in_order_across_an_election),
-        TEST(test_overdue_message_keeps_its_position),
-        TEST(test_backlog_does_not_overtake_many_due_messages),
-        TEST(test_lower_priority_gets_only_what_exceeds_the_permits_of_a_better_one),
-        TEST(test_better_consumer_that_stops_reading_does_not_stop_the_others),
-        TEST(test_ordered_consumer_of_a_queue_with_priorities_is_rejected),
-        TEST(test_cumulative_acknowledgement_skips_what_another_protocol_has_returned),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

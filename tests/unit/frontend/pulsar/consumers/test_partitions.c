@@ -41,9 +41,10 @@ static struct queue_stats stats_of_wide(void)
         &visitor, metadata_queue(view_metadata(visitor.session.service), VHOST_DEFAULT, "pulsar:wide:s")->id);
 }
 
-static void test_second_partition_starts_at_earliest_after_latest(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_second_partition_starts_at_earliest_after_latest)
 {
-    (void)state;
     open_producer(b, "wide-partition-1");
     send_empty(b, 1);
     subscribe_to("wide-partition-0", false);
@@ -52,9 +53,8 @@ static void test_second_partition_starts_at_earliest_after_latest(void **state)
     EXPECT(a, 0);
 }
 
-static void test_partition_has_no_messages_before_its_first_consumer(void **state)
+TEST(test_partition_has_no_messages_before_its_first_consumer)
 {
-    (void)state;
     subscribe_to("wide-partition-0", true);
     close_consumer(a);
     open_producer(b, "wide-partition-1");
@@ -70,17 +70,15 @@ static void test_partition_has_no_messages_before_its_first_consumer(void **stat
     assert_int_equal(stats.lost + stats.purged, 0);
 }
 
-static void test_unsubscribe_of_the_only_subscribed_partition_deletes_the_queue(void **state)
+TEST(test_unsubscribe_of_the_only_subscribed_partition_deletes_the_queue)
 {
-    (void)state;
     subscribe_to("wide-partition-1", true);
     assert_non_null(call(a, TYPE(UNSUBSCRIBE), &(Pulsar__Unsubscribe)PULSAR__UNSUBSCRIBE__INIT)->success);
     assert_false(has_queue("pulsar:wide:s"));
 }
 
-static void test_initial_subscription_of_a_producer_keeps_its_partition(void **state)
+TEST(test_initial_subscription_of_a_producer_keeps_its_partition)
 {
-    (void)state;
     Pulsar__Producer producer = PULSAR__PRODUCER__INIT;
     producer.topic = PULSAR_TEXT("wide-partition-1");
     producer.initial_subscription = PULSAR_TEXT("s");
@@ -90,9 +88,8 @@ static void test_initial_subscription_of_a_producer_keeps_its_partition(void **s
     EXPECT(a, 0);
 }
 
-static void test_growth_from_one_partition_ends_the_clients_and_keeps_the_messages(void **state)
+TEST(test_growth_from_one_partition_ends_the_clients_and_keeps_the_messages)
 {
-    (void)state;
     subscribe_to("t", false);
     open_producer(b, "t");
     set_partitions("t", 2);
@@ -124,9 +121,8 @@ static void expect_change(size_t added, size_t deleted, const char *first)
     assert_string_equal(added > 0 ? change->added[0] : change->deleted[0], first);
 }
 
-static void test_watcher_gets_the_changes_of_matching_topics(void **state)
+TEST(test_watcher_gets_the_changes_of_matching_topics)
 {
-    (void)state;
     assert_int_equal(watch(0, PREFIX "(?!t).*")->error->code, PULSAR__CODE__NOT_ALLOWED);
     assert_int_equal(watch(0, "\\Q" PREFIX "t\\E")->watch_topics_response->n_topics, 1);
     assert_int_equal(watch(0, "(?i)persistent://.*/W[a-z]+")->watch_topics_response->n_topics, 2);
@@ -147,24 +143,9 @@ static void test_watcher_gets_the_changes_of_matching_topics(void **state)
     expect_silence(b);
 }
 
-static void test_watch_fails_if_its_pattern_cannot_decide_a_name(void **state)
+TEST(test_watch_fails_if_its_pattern_cannot_decide_a_name)
 {
     char name[201] = {0};
-    (void)state;
     set_partitions(memset(name, 'a', sizeof name - 1), 1);
     assert_non_null(watch(0, ".*.+.*.+.*.+.*.+z|.*/a*")->error);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_second_partition_starts_at_earliest_after_latest),
-        TEST(test_partition_has_no_messages_before_its_first_consumer),
-        TEST(test_unsubscribe_of_the_only_subscribed_partition_deletes_the_queue),
-        TEST(test_initial_subscription_of_a_producer_keeps_its_partition),
-        TEST(test_growth_from_one_partition_ends_the_clients_and_keeps_the_messages),
-        TEST(test_watcher_gets_the_changes_of_matching_topics),
-        TEST(test_watch_fails_if_its_pattern_cannot_decide_a_name),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,9 +11,10 @@ static const Pulsar__Command *unsubscribe(struct pulsar_client *c, uint64_t cons
     return call(c, TYPE(UNSUBSCRIBE), &command);
 }
 
-static void test_seek_disconnects_all_consumers(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_seek_disconnects_all_consumers)
 {
-    (void)state;
     publish(2);
     sim_run_for(cluster->sim, NS_PER_S);
     int64_t between_ms = env_wall_ms(cluster->env);
@@ -65,15 +66,13 @@ static void acknowledge_across_a_seek(bool resets)
     assert_non_null(receive(a)->close_consumer);
 }
 
-static void test_acknowledgement_repeated_after_a_seek_has_no_effect(void **state)
+TEST(test_acknowledgement_repeated_after_a_seek_has_no_effect)
 {
-    (void)state;
     acknowledge_across_a_seek(true);
 }
 
-static void test_empty_consumer_that_missed_a_seek_is_closed(void **state)
+TEST(test_empty_consumer_that_missed_a_seek_is_closed)
 {
-    (void)state;
     publish(2);
     subscribe(a, SUBSCRIPTION(FAILOVER), 100);
     EXPECT(a, 0, 1);
@@ -95,15 +94,13 @@ static void test_empty_consumer_that_missed_a_seek_is_closed(void **state)
     expect_silence(a);
 }
 
-static void test_acknowledgement_overtaken_by_a_seek_has_no_effect(void **state)
+TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect)
 {
-    (void)state;
     acknowledge_across_a_seek(false);
 }
 
-static void test_unsubscribe_needs_all_partitions_and_no_other_consumer(void **state)
+TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer)
 {
-    (void)state;
     Pulsar__Subscribe s[] = {SUBSCRIPTION(SHARED), SUBSCRIPTION(SHARED)};
     s[0].topic = PULSAR_TEXT("wide-partition-0");
     s[1].topic = PULSAR_TEXT("wide-partition-1");
@@ -130,11 +127,10 @@ static void on_done(struct cluster_op *op)
     op->data = op;
 }
 
-static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **state)
+TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor)
 {
     uint8_t topic_id[16];
     struct cluster_op op = {0};
-    (void)state;
     subscribe(a, reader_at(NULL), 10);
     open_producer(b, "t");
     publish(2);
@@ -173,9 +169,8 @@ static void test_ids_of_a_deleted_topic_precede_those_of_its_successor(void **st
     assert_int_equal(b->frame.command->send_receipt->id->ledger, ledger);
 }
 
-static void test_id_from_pulsar_is_rejected(void **state)
+TEST(test_id_from_pulsar_is_rejected)
 {
-    (void)state;
     publish(2);
     Pulsar__MessageId foreign = id_of(1);
     foreign.ledger = 7;
@@ -207,9 +202,8 @@ static void recover_and_publish(void)
     pulsar_client_open(a, cluster, (leader + 1) % 3);
 }
 
-static void test_recovery_keeps_earlier_ids_valid(void **state)
+TEST(test_recovery_keeps_earlier_ids_valid)
 {
-    (void)state;
     subscribe(a, reader_at(NULL), 10);
     publish(2);
     EXPECT(a, 0, 1);
@@ -223,9 +217,8 @@ static void test_recovery_keeps_earlier_ids_valid(void **state)
     assert_int_equal(call(a, TYPE(STATS), &(Pulsar__Stats)PULSAR__STATS__INIT)->stats_response->backlog, 2);
 }
 
-static void test_cumulative_acknowledgement_after_a_reconnect_crosses_a_skip(void **state)
+TEST(test_cumulative_acknowledgement_after_a_reconnect_crosses_a_skip)
 {
-    (void)state;
     publish(2);
     recover_and_publish();
     publish(1);
@@ -249,9 +242,8 @@ static int64_t held_offset_of_wide(void)
         broker_partition(visitor.session.service->broker, topic->partitions[0].raft_group_id));
 }
 
-static void test_unsubscribed_partition_holds_no_records_and_starts_anew(void **state)
+TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew)
 {
-    (void)state;
     Pulsar__Subscribe s = SUBSCRIPTION(EXCLUSIVE);
     s.topic = PULSAR_TEXT("wide-partition-1"); /* It keeps the queue. */
     subscribe(a, s, 0);
@@ -279,9 +271,8 @@ static void test_unsubscribed_partition_holds_no_records_and_starts_anew(void **
     EXPECT(a, 4);
 }
 
-static void test_repeated_subscribe_delivers_the_prefetched_messages_again(void **state)
+TEST(test_repeated_subscribe_delivers_the_prefetched_messages_again)
 {
-    (void)state;
     publish(2);
     for (unsigned i = 0; i < 2; i++) {
         subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
@@ -291,10 +282,9 @@ static void test_repeated_subscribe_delivers_the_prefetched_messages_again(void 
     }
 }
 
-static void test_ordered_subscription_and_its_seek_do_not_read_the_backlog(void **state)
+TEST_WITH(test_ordered_subscription_and_its_seek_do_not_read_the_backlog, set_up_with_small_caches, tear_down)
 {
     enum { BATCHES = 100, BATCH_MESSAGES = 30, BODY_BYTES = 1000 }; /* A short backlog would be indexed. */
-    (void)state;
     publisher.padding = BODY_BYTES;
     for (unsigned i = 0; i < BATCHES; i++)
         publish(BATCH_MESSAGES);
@@ -308,24 +298,4 @@ static void test_ordered_subscription_and_its_seek_do_not_read_the_backlog(void 
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 1);
     EXPECT(a, 0);
     assert_in_range(settled_read_bytes() - before, 1, BATCHES * BATCH_MESSAGES * BODY_BYTES / 4);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_seek_disconnects_all_consumers),
-        TEST(test_acknowledgement_repeated_after_a_seek_has_no_effect),
-        TEST(test_empty_consumer_that_missed_a_seek_is_closed),
-        TEST(test_acknowledgement_overtaken_by_a_seek_has_no_effect),
-        TEST(test_unsubscribe_needs_all_partitions_and_no_other_consumer),
-        TEST(test_ids_of_a_deleted_topic_precede_those_of_its_successor),
-        TEST(test_id_from_pulsar_is_rejected),
-        TEST(test_recovery_keeps_earlier_ids_valid),
-        TEST(test_cumulative_acknowledgement_after_a_reconnect_crosses_a_skip),
-        TEST(test_unsubscribed_partition_holds_no_records_and_starts_anew),
-        TEST(test_repeated_subscribe_delivers_the_prefetched_messages_again),
-        cmocka_unit_test_setup_teardown(test_ordered_subscription_and_its_seek_do_not_read_the_backlog,
-                                        set_up_with_small_caches, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,9 +2,10 @@
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 #include "tests/unit/support/transaction_producer.h"
 
-static void test_reader_continues_across_an_election_and_redelivers(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_reader_continues_across_an_election_and_redelivers)
 {
-    (void)state;
     publish(3);
     Pulsar__MessageId start = id_of(1);
     subscribe(a, reader_at(&start), 100);
@@ -18,9 +19,8 @@ static void test_reader_continues_across_an_election_and_redelivers(void **state
     assert_false(has_queue("pulsar:t:s"));
 }
 
-static void test_reader_keeps_its_seek_on_another_node(void **state)
+TEST(test_reader_keeps_its_seek_on_another_node)
 {
-    (void)state;
     publish(3);
     Pulsar__MessageId latest = id_of(INT64_MAX);
     subscribe(a, reader_at(&latest), 100);
@@ -30,10 +30,9 @@ static void test_reader_keeps_its_seek_on_another_node(void **state)
     EXPECT(b, 0, 1, 2);
 }
 
-static void test_last_id_skips_markers_and_aborted_records(void **state)
+TEST(test_last_id_skips_markers_and_aborted_records)
 {
     struct test_producer producer;
-    (void)state;
     subscribe(a, reader_at(NULL), 0);
     assert_int_equal(last_id(a)->last->entry, -1);
     publish(1);
@@ -52,10 +51,9 @@ static void test_last_id_skips_markers_and_aborted_records(void **state)
     assert_int_equal(last_id(b)->acknowledged->entry, ENTRY(0));
 }
 
-static void test_empty_value_in_a_compacted_topic_is_a_tombstone(void **state)
+TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone)
 {
     uint8_t id[16];
-    (void)state;
     local_nodes_connect(cluster, 0, &admin);
     create_configured_topic(&admin, "table", 1, 3, "'cleanup.policy': 'compact'", id);
     client_close(&admin);
@@ -76,9 +74,8 @@ static void reconnect(struct pulsar_client *c)
     pulsar_client_open(c, cluster, leader);
 }
 
-static void test_seek_lasts_until_the_reader_shows_progress(void **state)
+TEST(test_seek_lasts_until_the_reader_shows_progress)
 {
-    (void)state;
     publish(3);
     Pulsar__MessageId latest = id_of(INT64_MAX), later = id_of(2);
     Pulsar__Subscribe s = reader_at(&latest);
@@ -107,9 +104,8 @@ static void test_seek_lasts_until_the_reader_shows_progress(void **state)
     expect_silence(b);
 }
 
-static void test_seek_of_an_idle_reader_survives_its_node(void **state)
+TEST(test_seek_of_an_idle_reader_survives_its_node)
 {
-    (void)state;
     Pulsar__MessageId latest = id_of(INT64_MAX);
     publish(1);
     subscribe(b, reader_at(&latest), 0);
@@ -124,9 +120,8 @@ static void test_seek_of_an_idle_reader_survives_its_node(void **state)
     EXPECT(b, 1, 2);
 }
 
-static void test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application(void **state)
+TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application)
 {
-    (void)state;
     Pulsar__Subscribe s = reader_at(NULL);
     publish(1);
     subscribe(a, s, 0);
@@ -141,9 +136,8 @@ static void test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_ap
 }
 
 /* The client has given up on its seek through `a`, and reads through `b`. */
-static void test_late_seek_does_not_move_a_reader_that_has_read_on(void **state)
+TEST(test_late_seek_does_not_move_a_reader_that_has_read_on)
 {
-    (void)state;
     Pulsar__MessageId next = id_of(1);
     publish(3);
     subscribe(a, reader_at(NULL), 0);
@@ -156,9 +150,8 @@ static void test_late_seek_does_not_move_a_reader_that_has_read_on(void **state)
     EXPECT(a, 1, 2);
 }
 
-static void test_start_at_the_end_survives_the_node_and_a_late_subscribe(void **state)
+TEST(test_start_at_the_end_survives_the_node_and_a_late_subscribe)
 {
-    (void)state;
     Pulsar__MessageId latest = id_of(INT64_MAX);
     Pulsar__Subscribe s = reader_at(&latest), given_up = s;
     publish(1);
@@ -174,9 +167,8 @@ static void test_start_at_the_end_survives_the_node_and_a_late_subscribe(void **
     EXPECT(b, 1, 2);
 }
 
-static void test_restarted_application_starts_at_the_new_end(void **state)
+TEST(test_restarted_application_starts_at_the_new_end)
 {
-    (void)state;
     Pulsar__MessageId latest = id_of(INT64_MAX);
     Pulsar__Subscribe s = reader_at(&latest);
     for (unsigned i = 0; i < 2; i++) {
@@ -233,22 +225,20 @@ static void check_last_id_behind_abort(bool has_later_commit)
     assert_int_equal(last_id(a)->last->entry, ENTRY(next));
 }
 
-static void test_last_id_does_not_read_a_trailing_aborted_transaction(void **state)
+TEST_WITH(test_last_id_does_not_read_a_trailing_aborted_transaction, set_up_with_small_caches, tear_down)
 {
-    (void)state;
     check_last_id_behind_abort(false);
 }
 
-static void test_last_id_reads_an_abort_around_a_commit_only_on_the_first_call(void **state)
+TEST_WITH(test_last_id_reads_an_abort_around_a_commit_only_on_the_first_call, set_up_with_small_caches,
+          tear_down)
 {
-    (void)state;
     check_last_id_behind_abort(true);
 }
 
-static void test_last_id_of_a_topic_with_only_aborted_records_is_none(void **state)
+TEST(test_last_id_of_a_topic_with_only_aborted_records_is_none)
 {
     struct test_producer producer;
-    (void)state;
     test_producer_open(&producer, cluster, "x", TRANSACTION_V1);
     assert_int_equal(test_producer_init(&producer, 60000), 0);
     assert_int_equal(test_producer_add(&producer, "t", 0), 0);
@@ -258,26 +248,4 @@ static void test_last_id_of_a_topic_with_only_aborted_records_is_none(void **sta
     subscribe(a, reader_at(NULL), 0);
     for (unsigned i = 0; i < 2; i++)
         assert_int_equal(last_id(a)->last->entry, -1);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_reader_continues_across_an_election_and_redelivers),
-        TEST(test_reader_keeps_its_seek_on_another_node),
-        TEST(test_last_id_skips_markers_and_aborted_records),
-        TEST(test_last_id_of_a_topic_with_only_aborted_records_is_none),
-        TEST(test_empty_value_in_a_compacted_topic_is_a_tombstone),
-        TEST(test_seek_of_an_idle_reader_survives_its_node),
-        TEST(test_seek_survives_a_timed_out_subscribe_but_not_a_restart_of_the_application),
-        TEST(test_late_seek_does_not_move_a_reader_that_has_read_on),
-        TEST(test_seek_lasts_until_the_reader_shows_progress),
-        TEST(test_start_at_the_end_survives_the_node_and_a_late_subscribe),
-        TEST(test_restarted_application_starts_at_the_new_end),
-        cmocka_unit_test_setup_teardown(test_last_id_does_not_read_a_trailing_aborted_transaction,
-                                        set_up_with_small_caches, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_id_reads_an_abort_around_a_commit_only_on_the_first_call,
-                                        set_up_with_small_caches, tear_down),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,9 +2,10 @@
 #include "proto/queue/message.h"
 #include "tests/unit/frontend/pulsar/consumers/fixture.h"
 
-static void test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest)
 {
-    (void)state;
     publish(6);
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 5);
     EXPECT(a, 0, 1, 2, 3, 4);
@@ -19,9 +20,8 @@ static void test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest(
     assert_int_equal(rejection_of(a, SUBSCRIPTION(KEY_SHARED)), PULSAR__CODE__CONSUMER_BUSY);
 }
 
-static void test_standby_continues_in_order_after_an_election(void **state)
+TEST(test_standby_continues_in_order_after_an_election)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(FAILOVER), 3);
     subscribe(b, SUBSCRIPTION(FAILOVER), 10);
     publish(5);
@@ -35,9 +35,8 @@ static void test_standby_continues_in_order_after_an_election(void **state)
     EXPECT(b, 1, 2, 3, 4);
 }
 
-static void test_redelivery_keeps_the_order_and_takes_the_new_epoch(void **state)
+TEST(test_redelivery_keeps_the_order_and_takes_the_new_epoch)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 100);
     publish(3);
     EXPECT(a, 0, 1, 2);
@@ -57,9 +56,8 @@ static void test_redelivery_keeps_the_order_and_takes_the_new_epoch(void **state
     expect_silence(a);
 }
 
-static void test_redelivery_count_ends_with_the_last_consumer(void **state)
+TEST(test_redelivery_count_ends_with_the_last_consumer)
 {
-    (void)state;
     publish(1);
     for (unsigned round = 0; round < 3; round++) {
         subscribe(a, SUBSCRIPTION(SHARED), 100);
@@ -72,9 +70,8 @@ static void test_redelivery_count_ends_with_the_last_consumer(void **state)
     }
 }
 
-static void test_only_negative_acknowledgements_count_as_redeliveries(void **state)
+TEST(test_only_negative_acknowledgements_count_as_redeliveries)
 {
-    (void)state;
     publish(2);
     subscribe(a, SUBSCRIPTION(SHARED), 100);
     EXPECT(a, 0, 1);
@@ -90,9 +87,8 @@ static void test_only_negative_acknowledgements_count_as_redeliveries(void **sta
         local_nodes_metric(cluster, (leader + 1) % 3, "flotilla_pulsar_redelivery_requests_total"), 14);
 }
 
-static void test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for(void **state)
+TEST(test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for)
 {
-    (void)state;
     Pulsar__Subscribe low = SUBSCRIPTION(SHARED);
     low.has_priority_level = true;
     low.priority_level = 1;
@@ -104,9 +100,8 @@ static void test_lower_priority_level_gets_only_what_the_best_one_has_no_permits
     EXPECT(a, 3, 4);
 }
 
-static void test_acknowledgement_counts_from_any_consumer(void **state)
+TEST(test_acknowledgement_counts_from_any_consumer)
 {
-    (void)state;
     publish(7);
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 6);
     EXPECT(a, 0, 1, 2, 3, 4, 5);
@@ -124,9 +119,8 @@ static void test_acknowledgement_counts_from_any_consumer(void **state)
     EXPECT(b, 3, 5, 6);
 }
 
-static void test_failover_successor_gets_what_a_connected_predecessor_holds(void **state)
+TEST(test_failover_successor_gets_what_a_connected_predecessor_holds)
 {
-    (void)state;
     Pulsar__Subscribe s = SUBSCRIPTION(FAILOVER);
     s.has_priority_level = true;
     s.priority_level = 1;
@@ -139,9 +133,8 @@ static void test_failover_successor_gets_what_a_connected_predecessor_holds(void
     expect_silence(a);
 }
 
-static void test_ordered_consumer_that_loses_a_message_is_disconnected(void **state)
+TEST(test_ordered_consumer_that_loses_a_message_is_disconnected)
 {
-    (void)state;
     visitor_declare(&visitor, "pulsar:t:s", "topic=t start=earliest consumer-timeout=20s");
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     publish(1);
@@ -150,9 +143,8 @@ static void test_ordered_consumer_that_loses_a_message_is_disconnected(void **st
     assert_non_null(receive(a)->close_consumer);
 }
 
-static void test_deleted_subscription_closes_its_consumer(void **state)
+TEST(test_deleted_subscription_closes_its_consumer)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(EXCLUSIVE), 10);
     local_nodes_connect(cluster, 0, &admin);
     assert_int_equal(client_run(&admin, NULL, "deleteQueue", "{'queue': 'pulsar:t:s'}"), 0);
@@ -160,9 +152,8 @@ static void test_deleted_subscription_closes_its_consumer(void **state)
     assert_non_null(receive(a)->close_consumer);
 }
 
-static void test_option_that_cannot_be_honoured_is_rejected(void **state)
+TEST(test_option_that_cannot_be_honoured_is_rejected)
 {
-    (void)state;
     Pulsar__Subscribe s[] = {SUBSCRIPTION(KEY_SHARED), SUBSCRIPTION(SHARED), reader_at(NULL),
                              SUBSCRIPTION(SHARED), SUBSCRIPTION(SHARED)};
     Pulsar__KeySharing sticky = PULSAR__KEY_SHARING__INIT;
@@ -178,9 +169,8 @@ static void test_option_that_cannot_be_honoured_is_rejected(void **state)
 }
 
 /* The sanitizers check this one. */
-static void test_node_stops_with_pending_requests(void **state)
+TEST(test_node_stops_with_pending_requests)
 {
-    (void)state;
     subscribe(a, SUBSCRIPTION(SHARED), 1);
     subscribe(b, reader_at(NULL), 1);
     local_nodes_kill_node(cluster, leader);
@@ -194,11 +184,10 @@ static void test_node_stops_with_pending_requests(void **state)
     sim_run_for(cluster->sim, NS_PER_MS);
 }
 
-static void test_record_too_large_for_clients_fails_the_consumer_with_its_offset(void **state)
+TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset)
 {
     static unsigned char text[64 * 1024];
     uint8_t id[16];
-    (void)state;
     local_nodes_connect(cluster, 0, &admin);
     create_configured_topic(&admin, "large", 1, 1, "'max.message.bytes': '20000000'", id);
     find_leader(&admin, "large", 0, 0);
@@ -216,24 +205,4 @@ static void test_record_too_large_for_clients_fails_the_consumer_with_its_offset
     const Pulsar__Error *error = call(a, TYPE(SUBSCRIBE), &s)->error;
     assert_non_null(error);
     assert_non_null(strstr(error->text, "offset 0"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_exclusive_consumer_gets_its_permits_and_its_successor_the_rest),
-        TEST(test_standby_continues_in_order_after_an_election),
-        TEST(test_redelivery_keeps_the_order_and_takes_the_new_epoch),
-        TEST(test_redelivery_count_ends_with_the_last_consumer),
-        TEST(test_only_negative_acknowledgements_count_as_redeliveries),
-        TEST(test_lower_priority_level_gets_only_what_the_best_one_has_no_permits_for),
-        TEST(test_acknowledgement_counts_from_any_consumer),
-        TEST(test_failover_successor_gets_what_a_connected_predecessor_holds),
-        TEST(test_ordered_consumer_that_loses_a_message_is_disconnected),
-        TEST(test_deleted_subscription_closes_its_consumer),
-        TEST(test_option_that_cannot_be_honoured_is_rejected),
-        TEST(test_node_stops_with_pending_requests),
-        TEST(test_record_too_large_for_clients_fails_the_consumer_with_its_offset),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,9 +18,8 @@ void open_cluster(const char *settings)
     pulsar_client_open(&second, &cluster, 1);
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     pulsar_client_close(&first);
     pulsar_client_close(&second);
     client_close(&admin);

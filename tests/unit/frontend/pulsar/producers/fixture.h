@@ -3,10 +3,9 @@
 #define TESTS_FRONTEND_PULSAR_PRODUCERS_FIXTURE_H
 
 #include "node/cluster/cluster.h"
-#include "tests/unit/proto/helper_cmocka.h"
 #include "tests/unit/support/protocols/pulsar_client.h"
 
-#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
+#include "tests/runner/c_test.h"
 
 extern struct local_nodes cluster;
 extern struct client admin;

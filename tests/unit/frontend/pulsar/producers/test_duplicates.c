@@ -4,9 +4,10 @@
 #include "proto/batch.h"
 #include "tests/unit/frontend/pulsar/producers/fixture.h"
 
-static void test_repetition_through_another_node_is_stored_once(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST(test_repetition_through_another_node_is_stored_once)
 {
-    (void)state;
     open_cluster("'compression.type': 'zstd', 'dedup.window.ms': '60000'");
     assert_int_equal(open_producer(&first, 0), -1);
     send_batch(&first, 0, 0, 3);
@@ -29,9 +30,8 @@ static void test_repetition_through_another_node_is_stored_once(void **state)
     expect_stored(7);
 }
 
-static void test_restarted_producer_loses_nothing_with_old_ids(void **state)
+TEST(test_restarted_producer_loses_nothing_with_old_ids)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     send_batch(&first, 7, 0, 1);
@@ -64,10 +64,9 @@ static void restart_all_nodes(void)
     pulsar_client_open(&second, &cluster, 1);
 }
 
-static void test_colliding_name_is_rejected_instead_of_sharing_sequence_ids(void **state)
+TEST(test_colliding_name_is_rejected_instead_of_sharing_sequence_ids)
 {
     Pulsar__Producer colliding = producer_of(0);
-    (void)state;
     colliding.name = PULSAR_TEXT(PULSAR_COLLIDING_NAME);
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
@@ -86,9 +85,8 @@ static void test_colliding_name_is_rejected_instead_of_sharing_sequence_ids(void
     expect_stored(1);
 }
 
-static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **state)
+TEST(test_dedup_window_drops_old_ids_after_restart_of_all_nodes)
 {
-    (void)state;
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
     send_batch(&first, UINT64_C(1) << 40, 0, 2);
@@ -110,9 +108,8 @@ static void test_dedup_window_drops_old_ids_after_restart_of_all_nodes(void **st
     expect_stored(3);
 }
 
-static void test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new(void **state)
+TEST(test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new)
 {
-    (void)state;
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 3);
@@ -127,9 +124,8 @@ static void test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new(voi
     expect_stored(5);
 }
 
-static void test_overtaken_producer_stays_fenced_after_a_reconnect(void **state)
+TEST(test_overtaken_producer_stays_fenced_after_a_reconnect)
 {
-    (void)state;
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
     uint64_t older = ticket;
@@ -150,9 +146,8 @@ static void test_overtaken_producer_stays_fenced_after_a_reconnect(void **state)
     expect_stored(3);
 }
 
-static void test_reconnect_without_ticket_gets_no_receipt_for_an_old_id(void **state)
+TEST(test_reconnect_without_ticket_gets_no_receipt_for_an_old_id)
 {
-    (void)state;
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
     send_batch(&first, 100, 0, 1);
@@ -166,9 +161,8 @@ static void test_reconnect_without_ticket_gets_no_receipt_for_an_old_id(void **s
 }
 
 /* The last message is new, although it has the bytes of the first. */
-static void test_ids_reused_after_a_reconnect_lose_nothing_by_default(void **state)
+TEST(test_ids_reused_after_a_reconnect_lose_nothing_by_default)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     send_batch(&first, 7, 0, 1);
@@ -180,9 +174,8 @@ static void test_ids_reused_after_a_reconnect_lose_nothing_by_default(void **sta
     expect_receipt(&first, 7, 2);
 }
 
-static void test_batch_whose_leader_dies_before_its_response_is_stored_once(void **state)
+TEST(test_batch_whose_leader_dies_before_its_response_is_stored_once)
 {
-    (void)state;
     open_cluster("");
     unsigned leader = find_leader(&admin, "t", 0, 0) - 1, node = (leader + 1) % 3;
     open_producer(&first, 0);
@@ -196,9 +189,8 @@ static void test_batch_whose_leader_dies_before_its_response_is_stored_once(void
     expect_receipt(&first, 0, 2);
 }
 
-static void test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart(void **state)
+TEST(test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart)
 {
-    (void)state;
     open_cluster("'dedup.window.ms': '60000'");
     open_producer(&first, 0);
     send_batch(&first, 100, 0, 3);
@@ -212,9 +204,8 @@ static void test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart(void *
     assert_non_null(present_ticket(&second, ticket)->producer_success);
 }
 
-static void test_end_of_deduplication_fences_no_producer(void **state)
+TEST(test_end_of_deduplication_fences_no_producer)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 1);
@@ -228,9 +219,8 @@ static void test_end_of_deduplication_fences_no_producer(void **state)
     expect_receipt(&second, 0, 1);
 }
 
-static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
+TEST(test_new_dedup_window_applies_to_a_connected_producer)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     set_config("dedup.window.ms", "60000");
@@ -243,13 +233,12 @@ static void test_new_dedup_window_applies_to_a_connected_producer(void **state)
     expect_receipt(&first, 0, -1);
 }
 
-static void test_client_cannot_write_with_the_id_of_a_chain(void **state)
+TEST(test_client_cannot_write_with_the_id_of_a_chain)
 {
     struct batch_builder builder = {0};
     struct bytes batch = {0};
     struct client forger;
     Flotilla__ProduceRequest request = FLOTILLA__PRODUCE_REQUEST__INIT;
-    (void)state;
     open_cluster("");
     batch_builder_add(&builder, env_wall_ms(cluster.env), NULL, 0, "v", 1, NULL, 0);
     batch_builder_finish_into(&builder, &(struct batch_options){.producer_id = PRODUCER_ID_FIRST_CHAINED},
@@ -266,24 +255,4 @@ static void test_client_cannot_write_with_the_id_of_a_chain(void **state)
     bytes_close(&batch);
     client_close(&forger);
     assert_int_equal(error, ERR_INVALID_ARGUMENT);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_repetition_through_another_node_is_stored_once),
-        TEST(test_restarted_producer_loses_nothing_with_old_ids),
-        TEST(test_colliding_name_is_rejected_instead_of_sharing_sequence_ids),
-        TEST(test_dedup_window_drops_old_ids_after_restart_of_all_nodes),
-        TEST(test_new_producer_with_old_and_new_ids_in_a_batch_stores_the_new),
-        TEST(test_overtaken_producer_stays_fenced_after_a_reconnect),
-        TEST(test_reconnect_without_ticket_gets_no_receipt_for_an_old_id),
-        TEST(test_ids_reused_after_a_reconnect_lose_nothing_by_default),
-        TEST(test_batch_whose_leader_dies_before_its_response_is_stored_once),
-        TEST(test_ticket_that_differs_in_any_bit_is_fenced_after_a_restart),
-        TEST(test_end_of_deduplication_fences_no_producer),
-        TEST(test_new_dedup_window_applies_to_a_connected_producer),
-        TEST(test_client_cannot_write_with_the_id_of_a_chain),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,9 +9,10 @@ static void expect_busy(struct pulsar_client *c, uint64_t epoch)
                  PULSAR__CODE__PRODUCER_BUSY);
 }
 
-static void test_second_producer_is_busy_on_each_node_until_the_first_closes(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST(test_second_producer_is_busy_on_each_node_until_the_first_closes)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     for (unsigned node = 0; node < 3; node++) {
@@ -27,10 +28,9 @@ static void test_second_producer_is_busy_on_each_node_until_the_first_closes(voi
     open_producer(&second, 0);
 }
 
-static void test_concurrent_producers_of_a_name_have_one_winner(void **state)
+TEST(test_concurrent_producers_of_a_name_have_one_winner)
 {
     Pulsar__Producer producer = producer_of(0);
-    (void)state;
     open_cluster("");
     for (unsigned i = 0; i < 40; i++) {
         pulsar_client_send(i % 2 ? &first : &second, PULSAR__COMMAND__TYPE__PRODUCER, &producer);
@@ -42,9 +42,8 @@ static void test_concurrent_producers_of_a_name_have_one_winner(void **state)
     }
 }
 
-static void test_name_of_a_silent_client_is_released_once_it_is_contested(void **state)
+TEST(test_name_of_a_silent_client_is_released_once_it_is_contested)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     for (unsigned i = 0; i < 2; i++) {
@@ -54,9 +53,8 @@ static void test_name_of_a_silent_client_is_released_once_it_is_contested(void *
     open_producer(&second, 0);
 }
 
-static void test_producer_of_a_frozen_node_continues_through_another(void **state)
+TEST(test_producer_of_a_frozen_node_continues_through_another)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     sim_host_freeze(cluster.hosts[0]);
@@ -69,9 +67,8 @@ static void test_producer_of_a_frozen_node_continues_through_another(void **stat
     assert_non_null(reconnect(&first, 2, ticket)->producer_success);
 }
 
-static void test_displaced_producer_waits_for_its_name_by_default(void **state)
+TEST(test_displaced_producer_waits_for_its_name_by_default)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     uint64_t older = ticket;
@@ -87,9 +84,8 @@ static void test_displaced_producer_waits_for_its_name_by_default(void **state)
     expect_receipt(&first, 0, 1);
 }
 
-static void test_producer_with_unsupported_option_or_busy_name_is_rejected(void **state)
+TEST(test_producer_with_unsupported_option_or_busy_name_is_rejected)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     Pulsar__Producer producer = producer_of(0);
@@ -101,17 +97,4 @@ static void test_producer_with_unsupported_option_or_busy_name_is_rejected(void 
     assert_non_null(
         strstr(pulsar_client_call(&second, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->error->text,
                "exclusive access"));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_second_producer_is_busy_on_each_node_until_the_first_closes),
-        TEST(test_concurrent_producers_of_a_name_have_one_winner),
-        TEST(test_name_of_a_silent_client_is_released_once_it_is_contested),
-        TEST(test_producer_of_a_frozen_node_continues_through_another),
-        TEST(test_displaced_producer_waits_for_its_name_by_default),
-        TEST(test_producer_with_unsupported_option_or_busy_name_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

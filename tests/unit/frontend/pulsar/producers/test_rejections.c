@@ -19,9 +19,10 @@ static void set_disks_full(bool is_full)
     run_loop_for(cluster.env, 10000); /* The nodes measure their disks. */
 }
 
-static void test_full_disk_closes_the_producer_and_its_repetition_is_stored_once(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST(test_full_disk_closes_the_producer_and_its_repetition_is_stored_once)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 2);
@@ -47,9 +48,8 @@ static void test_full_disk_closes_the_producer_and_its_repetition_is_stored_once
     expect_stored(5);
 }
 
-static void test_message_fails_if_the_topic_discards_new_ones(void **state)
+TEST(test_message_fails_if_the_topic_discards_new_ones)
 {
-    (void)state;
     open_cluster("'retention.messages': '1', 'retention.discard': 'new'");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 1);
@@ -66,9 +66,8 @@ static int reject_batch(void *data, uint64_t log_id, enum batch_purpose purpose,
     return error_set(error, ERR_OVERLOADED, "limit and remedy");
 }
 
-static void test_stalled_leader_fails_all_pending_messages(void **state)
+TEST(test_stalled_leader_fails_all_pending_messages)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 1);
@@ -83,10 +82,9 @@ static void test_stalled_leader_fails_all_pending_messages(void **state)
     expect_stored(1);
 }
 
-static void test_go_client_gets_a_rejection_when_it_reopens_the_producer(void **state)
+TEST(test_go_client_gets_a_rejection_when_it_reopens_the_producer)
 {
     Pulsar__Connect connect = PULSAR__CONNECT__INIT;
-    (void)state;
     open_cluster("'max.message.bytes': '2000'");
     pulsar_client_close(&first);
     pulsar_client_connect(&first, local_nodes_env(&cluster, 0), PULSAR_TEST_PORT, NULL);
@@ -110,10 +108,9 @@ static void test_go_client_gets_a_rejection_when_it_reopens_the_producer(void **
 }
 
 /* The node finds a SEND by its first bytes, to hold it back for the quota. */
-static void test_send_with_disguised_type_closes_the_connection(void **state)
+TEST(test_send_with_disguised_type_closes_the_connection)
 {
     struct bytes payload = {0}, frame = {0};
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     pulsar_put_batch_item(&payload, "v-0");
@@ -126,10 +123,9 @@ static void test_send_with_disguised_type_closes_the_connection(void **state)
     assert_null(pulsar_client_receive(&first));
 }
 
-static void test_rejected_batch_stores_nothing_and_keeps_the_order(void **state)
+TEST(test_rejected_batch_stores_nothing_and_keeps_the_order)
 {
     struct bytes payload = {0}, frame = {0};
-    (void)state;
     open_cluster("'max.message.bytes': '2000'");
     open_producer(&first, 0);
     send_batch(&first, 0, 0, 1);
@@ -154,9 +150,8 @@ static void send_message(const Pulsar__Metadata *metadata, const char *value)
     pulsar_client_write(&first, &frame);
 }
 
-static void test_raised_size_limit_applies_to_a_connected_producer(void **state)
+TEST(test_raised_size_limit_applies_to_a_connected_producer)
 {
-    (void)state;
     open_cluster("");
     set_config("max.message.bytes", "2048");
     open_producer(&first, 0);
@@ -168,9 +163,8 @@ static void test_raised_size_limit_applies_to_a_connected_producer(void **state)
     expect_receipt(&first, 0, 0);
 }
 
-static void test_new_compaction_applies_to_a_connected_producer(void **state)
+TEST(test_new_compaction_applies_to_a_connected_producer)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     set_config("cleanup.policy", "compact");
@@ -181,29 +175,12 @@ static void test_new_compaction_applies_to_a_connected_producer(void **state)
     expect_send_error(&first, "ordering key must equal");
 }
 
-static void test_message_with_a_long_producer_name_is_rejected(void **state)
+TEST(test_message_with_a_long_producer_name_is_rejected)
 {
-    (void)state;
     open_cluster("");
     open_producer(&first, 0);
     Pulsar__Metadata metadata = PULSAR__METADATA__INIT;
     metadata.producer_name = (ProtobufCBinaryData){256, (uint8_t[256]){0}};
     send_message(&metadata, "v");
     expect_send_error(&first, "255 bytes");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_full_disk_closes_the_producer_and_its_repetition_is_stored_once),
-        TEST(test_message_fails_if_the_topic_discards_new_ones),
-        TEST(test_stalled_leader_fails_all_pending_messages),
-        TEST(test_go_client_gets_a_rejection_when_it_reopens_the_producer),
-        TEST(test_send_with_disguised_type_closes_the_connection),
-        TEST(test_rejected_batch_stores_nothing_and_keeps_the_order),
-        TEST(test_raised_size_limit_applies_to_a_connected_producer),
-        TEST(test_new_compaction_applies_to_a_connected_producer),
-        TEST(test_message_with_a_long_producer_name_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

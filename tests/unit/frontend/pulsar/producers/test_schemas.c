@@ -27,8 +27,10 @@ static const Pulsar__AddSchemaResponse *add_schema(Pulsar__Schema__Type type, co
     return pulsar_client_call(&first, PULSAR__COMMAND__TYPE__ADD_SCHEMA, &request)->add_schema_response;
 }
 
+TEST_FIXTURE(NULL, tear_down);
+
 /* A long can read an int, but not the other way round. */
-static void test_schemas_follow_the_rules_of_pulsar(void **state)
+TEST(test_schemas_follow_the_rules_of_pulsar)
 {
     static const Pulsar__Schema__Type types[] = {PULSAR__SCHEMA__TYPE__AVRO, PULSAR__SCHEMA__TYPE__JSON,
                                                  PULSAR__SCHEMA__TYPE__PROTOBUF};
@@ -50,11 +52,10 @@ static void test_schemas_follow_the_rules_of_pulsar(void **state)
     }
 }
 
-static void test_level_of_the_registry_replaces_that_of_pulsar(void **state)
+TEST(test_level_of_the_registry_replaces_that_of_pulsar)
 {
     const struct schema_change change = {.action = SCHEMA_SET_COMPATIBILITY, .setting = SCHEMA_BACKWARD};
     struct cluster_op op = {0};
-    (void)state;
     open_cluster("");
     cluster_change_schemas(cluster.nodes[0]->service.cluster, &op, &change, on_altered);
     run_loop_for(cluster.env, 1000);
@@ -62,10 +63,9 @@ static void test_level_of_the_registry_replaces_that_of_pulsar(void **state)
     assert_false(add_schema(PULSAR__SCHEMA__TYPE__AVRO, "long")->has_code);
 }
 
-static void test_json_schema_evolves_and_returns_unchanged(void **state)
+TEST(test_json_schema_evolves_and_returns_unchanged)
 {
     unsigned char version[8];
-    (void)state;
     open_cluster("");
     memcpy(version, add_schema(PULSAR__SCHEMA__TYPE__JSON, "bytes")->version.data, sizeof version);
     assert_false(add_schema(PULSAR__SCHEMA__TYPE__JSON, "string")->has_code);
@@ -77,14 +77,4 @@ static void test_json_schema_evolves_and_returns_unchanged(void **state)
         pulsar_client_call(&second, PULSAR__COMMAND__TYPE__GET_SCHEMA, &request)->get_schema_response->schema;
     assert_int_equal(schema->type, PULSAR__SCHEMA__TYPE__JSON);
     assert_non_null(memmem(schema->definition.data, schema->definition.len, "\"bytes\"", 7));
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        TEST(test_schemas_follow_the_rules_of_pulsar),
-        TEST(test_level_of_the_registry_replaces_that_of_pulsar),
-        TEST(test_json_schema_evolves_and_returns_unchanged),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,7 +4,9 @@
 #include "tests/unit/support/router_clients.h"
 #include <stdio.h>
 
-static void test_names_map_both_ways_or_are_rejected(void **state)
+TEST_FIXTURE(NULL, tear_down);
+
+TEST_WITH(test_names_map_both_ways_or_are_rejected, NULL, NULL)
 {
     static const char *const pairs[][2] = {
         {"persistent://public/default/a__b", "a__b"},
@@ -19,7 +21,6 @@ static void test_names_map_both_ways_or_are_rejected(void **state)
                                               "a-partition-1"};
     struct pulsar_topic topic;
     char name[PULSAR_NAME_SIZE];
-    (void)state;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         assert_null(pulsar_topic_parse(pairs[i][0], &topic));
         assert_string_equal(topic.name, pairs[i][1]);
@@ -34,11 +35,10 @@ static void test_names_map_both_ways_or_are_rejected(void **state)
     assert_true(topic.has_suffix && topic.partition == 12 && strcmp(topic.name, "a") == 0);
 }
 
-static void test_all_short_names_map_back_and_stay_in_their_namespace(void **state)
+TEST_WITH(test_all_short_names_map_back_and_stay_in_their_namespace, NULL, NULL)
 {
     static const char *const places[][2] = {
         {"", "/A/A"}, {"A/", "/A"}, {"A/A/", ""}, {"public/default/", ""}};
-    (void)state;
     for (unsigned number = 1; number < 4 * 4 * 4 * 4 * 4 * 4 * 4; number++) {
         char part[16] = "", name[PULSAR_NAME_SIZE], again[PULSAR_NAME_SIZE];
         for (unsigned rest = number; rest > 0; rest = (rest - 1) / 4)
@@ -54,10 +54,9 @@ static void test_all_short_names_map_back_and_stay_in_their_namespace(void **sta
     }
 }
 
-static void test_missing_topic_is_created_without_partitions(void **state)
+TEST(test_missing_topic_is_created_without_partitions)
 {
     Pulsar__Partitions request = PULSAR__PARTITIONS__INIT;
-    (void)state;
     open_cluster("");
     request.topic = PULSAR_TEXT("persistent://shop/eu/orders-s-DLQ");
     request.has_may_create = true;
@@ -77,13 +76,12 @@ static void test_missing_topic_is_created_without_partitions(void **state)
     assert_string_equal(topics->topics[0], request.topic);
 }
 
-static void test_created_topic_accepts_the_announced_size(void **state)
+TEST(test_created_topic_accepts_the_announced_size)
 {
     enum { SIZE = 2 << 20 };
     struct bytes payload = {0}, frame = {0};
     struct visitor visitor;
     Pulsar__Producer producer = producer_of(0);
-    (void)state;
     open_cluster("");
     producer.topic = PULSAR_TEXT("t-billing:v1-DLQ");
     assert_non_null(pulsar_client_call(&first, PULSAR__COMMAND__TYPE__PRODUCER, &producer)->producer_success);
@@ -99,23 +97,10 @@ static void test_created_topic_accepts_the_announced_size(void **state)
     assert_true(metadata_topic(m, "t-billing..3A.v1-DLQ")->config.max_message_bytes > PULSAR_FRAME_MAX_BYTES);
 }
 
-static void test_subscription_without_a_dead_letter_name_is_rejected(void **state)
+TEST(test_subscription_without_a_dead_letter_name_is_rejected)
 {
     char name[200] = "";
-    (void)state;
     open_cluster("");
     assert_non_null(subscribe("billing/eu:v1", NULL)->success);
     expect_error(subscribe(memset(name, ':', sizeof name - 1), NULL), PULSAR__CODE__NOT_ALLOWED);
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names_map_both_ways_or_are_rejected),
-        cmocka_unit_test(test_all_short_names_map_back_and_stay_in_their_namespace),
-        TEST(test_missing_topic_is_created_without_partitions),
-        TEST(test_created_topic_accepts_the_announced_size),
-        TEST(test_subscription_without_a_dead_letter_name_is_rejected),
-    };
-    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -77,17 +77,15 @@ static void allow_host(struct node_config *config)
     strcpy(config->webhook_hosts, "hooks.test");
 }
 
-int set_up(void **state)
+int set_up(void **)
 {
-    (void)state;
     local_nodes_open_simulated(&cluster, 1, LOCAL_NODES_MAX, allow_host);
     local_nodes_connect(&cluster, 0, &native);
     return 0;
 }
 
-int tear_down(void **state)
+int tear_down(void **)
 {
-    (void)state;
     sqs_client_close(&c);
     client_close(&native);
     local_nodes_close(&cluster);

@@ -5,10 +5,8 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/protocols/sqs_client.h"
-#include <setjmp.h>
-#include <stdarg.h>
 
-#include <cmocka.h>
+#include "tests/runner/c_test.h"
 
 extern struct local_nodes cluster;
 extern struct sqs_client c;

@@ -1,9 +1,10 @@
 /* Tests the order and the deduplication of the FIFO topics of SNS. */
 #include "tests/unit/frontend/sqs/sns/fixture.h"
 
-static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **state)
+GROUP_FIXTURE(set_up, tear_down);
+
+TEST(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue)
 {
-    (void)state;
     create_sns_topic("t.fifo", ENTRY(1, "FifoTopic", "true"));
     create_queue("q.fifo", "'FifoQueue':'true'");
     create_queue("standard", "");
@@ -19,10 +20,9 @@ static void test_fifo_topic_drops_duplicates_for_both_kinds_of_queue(void **stat
     assert_string_equal(drain("standard"), "a;b;c;");
 }
 
-static void test_duplicate_reaches_no_other_subscription(void **state)
+TEST(test_duplicate_reaches_no_other_subscription)
 {
     char id[64];
-    (void)state;
     create_sns_topic("once.fifo", FIFO_TOPIC);
     create_queue("x.fifo", "'FifoQueue':'true'");
     create_queue("y", "'MaximumMessageSize':'1024'");
@@ -57,9 +57,8 @@ static void test_duplicate_reaches_no_other_subscription(void **state)
     assert_string_equal(drain("y"), "anew;");
 }
 
-static void test_duplicate_completes_the_fan_out_of_its_original(void **state)
+TEST(test_duplicate_completes_the_fan_out_of_its_original)
 {
-    (void)state;
     create_sns_topic("half.fifo", FIFO_TOPIC);
     create_queue("roomy", "");
     create_queue("newer", "");
@@ -88,10 +87,9 @@ static void test_duplicate_completes_the_fan_out_of_its_original(void **state)
     assert_string_equal(drain("newer"), "c;");
 }
 
-static void test_fifo_topics_do_not_share_ids_in_a_standard_queue(void **state)
+TEST(test_fifo_topics_do_not_share_ids_in_a_standard_queue)
 {
     static const char *const topics[] = {"left.fifo", "right.fifo"};
-    (void)state;
     create_queue("shared", "");
     for (int i = 0; i < 4; i++) {
         create_sns_topic(topics[i % 2], ENTRY(1, "FifoTopic", "true"));
@@ -104,9 +102,8 @@ static void test_fifo_topics_do_not_share_ids_in_a_standard_queue(void **state)
     assert_has(RESPONSE, ">order-2<");
 }
 
-static void test_fifo_queue_that_cannot_detect_duplicates_declines(void **state)
+TEST(test_fifo_queue_that_cannot_detect_duplicates_declines)
 {
-    (void)state;
     create_sns_topic("strict.fifo", ENTRY(1, "FifoTopic", "true"));
     create_queue("lax.fifo", "'FifoQueue':'true'");
     subscribe("lax.fifo", RAW);
@@ -119,9 +116,8 @@ static void test_fifo_queue_that_cannot_detect_duplicates_declines(void **state)
     assert_string_equal(drain("lax.fifo"), "");
 }
 
-static void test_queue_that_is_newer_than_its_subscription_gets_no_duplicates(void **state)
+TEST(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates)
 {
-    (void)state;
     create_sns_topic("early.fifo", ENTRY(1, "FifoTopic", "true"));
     subscribe("late", RAW);
     create_queue("late", "");
@@ -131,9 +127,8 @@ static void test_queue_that_is_newer_than_its_subscription_gets_no_duplicates(vo
     assert_string_equal(drain("late"), "m;");
 }
 
-static void test_standard_queue_that_cannot_detect_duplicates_declines(void **state)
+TEST(test_standard_queue_that_cannot_detect_duplicates_declines)
 {
-    (void)state;
     create_sns_topic("exact.fifo", ENTRY(1, "FifoTopic", "true"));
     subscribe("native", RAW);
     assert_int_equal(client_run(&native, NULL, "putQueue", "{'queue':'native'}"), 0);
@@ -147,9 +142,8 @@ static void test_standard_queue_that_cannot_detect_duplicates_declines(void **st
     assert_string_equal(drain("spare"), "m;");
 }
 
-static void test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription(void **state)
+TEST(test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription)
 {
-    (void)state;
     create_sns_topic("pair.fifo", ENTRY(1, "FifoTopic", "true"));
     create_queue("both.fifo", "'FifoQueue':'true'");
     subscribe("gone1.fifo", RAW ENTRY(1, "RedrivePolicy", REDRIVE("both.fifo")));
@@ -174,13 +168,12 @@ static bool has_response(void *client)
     return ((struct sqs_client *)client)->is_done;
 }
 
-static void test_concurrent_publishers_give_all_queues_one_order(void **state)
+TEST(test_concurrent_publishers_give_all_queues_one_order)
 {
     enum { PUBLISHERS = 9 };
     static const char *const queues[] = {"one.fifo", "two.fifo", "three.fifo"};
     static struct sqs_client publishers[PUBLISHERS];
     char expected[2 * PUBLISHERS + 1] = "";
-    (void)state;
     create_sns_topic("race.fifo", FIFO_TOPIC);
     OK(CALL("Publish", "&Message=m" WITH_ID("first")));
     for (size_t i = 0; i < 3; i++) {
@@ -227,9 +220,8 @@ static void fail_halfway(const char *full, const char *other)
         client_run(&native, NULL, "alterQueue", "{'queue':'%s','settings':{'max-length':'9'}}", full), 0);
 }
 
-static void test_failed_publish_keeps_its_place_in_its_group(void **state)
+TEST(test_failed_publish_keeps_its_place_in_its_group)
 {
-    (void)state;
     create_sns_topic("place.fifo", FIFO_TOPIC);
     unsigned routed = notifications("routed");
     fail_halfway("place-full", "place-other");
@@ -242,9 +234,8 @@ static void test_failed_publish_keeps_its_place_in_its_group(void **state)
     assert_int_equal(notifications("routed"), routed + 8);
 }
 
-static void test_abandoned_original_is_not_repeated_after_the_window(void **state)
+TEST(test_abandoned_original_is_not_repeated_after_the_window)
 {
-    (void)state;
     create_sns_topic("late.fifo", FIFO_TOPIC);
     fail_halfway("late-full", "late-other");
     sim_run_until(cluster.sim, 280 * NS_PER_S, never, NULL);
@@ -256,10 +247,9 @@ static void test_abandoned_original_is_not_repeated_after_the_window(void **stat
     assert_string_equal(drain("late-other"), "a;b;d;");
 }
 
-static void test_deduplication_scope_of_the_queue_applies_to_copies(void **state)
+TEST(test_deduplication_scope_of_the_queue_applies_to_copies)
 {
     static const char *const topics[] = {"scope0.fifo", "scope1.fifo", "scope2.fifo"};
-    (void)state;
     create_queue("scoped.fifo", "'FifoQueue':'true','DeduplicationScope':'messageGroup'");
     for (int i = 0; i < 3; i++) {
         create_sns_topic(topics[i], FIFO_TOPIC);
@@ -267,23 +257,4 @@ static void test_deduplication_scope_of_the_queue_applies_to_copies(void **state
         OK(CALL("Publish", "&Message=%d&MessageGroupId=%d&MessageDeduplicationId=same", i, i % 2));
     }
     assert_string_equal(drain("scoped.fifo"), "0;1;");
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_duplicate_completes_the_fan_out_of_its_original),
-        cmocka_unit_test(test_failed_publish_keeps_its_place_in_its_group),
-        cmocka_unit_test(test_abandoned_original_is_not_repeated_after_the_window),
-        cmocka_unit_test(test_deduplication_scope_of_the_queue_applies_to_copies),
-        cmocka_unit_test(test_fifo_topic_drops_duplicates_for_both_kinds_of_queue),
-        cmocka_unit_test(test_concurrent_publishers_give_all_queues_one_order),
-        cmocka_unit_test(test_duplicate_reaches_no_other_subscription),
-        cmocka_unit_test(test_fifo_topics_do_not_share_ids_in_a_standard_queue),
-        cmocka_unit_test(test_fifo_queue_that_cannot_detect_duplicates_declines),
-        cmocka_unit_test(test_queue_that_is_newer_than_its_subscription_gets_no_duplicates),
-        cmocka_unit_test(test_standard_queue_that_cannot_detect_duplicates_declines),
-        cmocka_unit_test(test_shared_dead_letter_queue_keeps_the_copy_of_each_subscription),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -61,10 +61,9 @@ static unsigned requests_within(unsigned seconds)
 #define RETRIES                                                                                              \
     "{'healthyRetryPolicy':{'numRetries':3,'numNoDelayRetries':1,'minDelayTarget':2,'maxDelayTarget':5}}"
 
-static void test_endpoint_confirms_and_then_gets_messages_by_its_policy(void **state)
+TEST(test_endpoint_confirms_and_then_gets_messages_by_its_policy)
 {
     char token[65];
-    (void)state;
     create_sns_topic("hooks", "");
     create_queue("undelivered", "");
     endpoint.outcome.status = 200;
@@ -102,9 +101,8 @@ static void test_endpoint_confirms_and_then_gets_messages_by_its_policy(void **s
 }
 
 /* An endpoint would visit the SubscribeURL of such a message. It continues with the previous topic. */
-static void test_publisher_cannot_forge_a_confirmation(void **state)
+TEST(test_publisher_cannot_forge_a_confirmation)
 {
-    (void)state;
     endpoint.outcome.status = 200;
     assert_int_equal(client_run(&native, NULL, "publishToExchange",
                                 "{'exchange':'hooks','value':'v','headers':{'flotilla-sns-type':"
@@ -114,10 +112,9 @@ static void test_publisher_cannot_forge_a_confirmation(void **state)
     assert_has(endpoint.headers, "x-amz-sns-message-type: Notification\n");
 }
 
-static void test_only_server_errors_and_throttling_are_retried(void **state)
+TEST(test_only_server_errors_and_throttling_are_retried)
 {
     static const unsigned attempts[][2] = {{302, 1}, {404, 1}, {408, 1}, {429, 4}};
-    (void)state;
     for (size_t i = 0; i < sizeof attempts / sizeof attempts[0]; i++) {
         endpoint.outcome.status = attempts[i][0];
         OK(CALL("Publish", "&Message=m"));
@@ -126,9 +123,8 @@ static void test_only_server_errors_and_throttling_are_retried(void **state)
     }
 }
 
-static void test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic(void **state)
+TEST(test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic)
 {
-    (void)state;
     create_queue("choosy", SEND_POLICY("elsewhere"));
     OK(SET("RedrivePolicy", REDRIVE("choosy")));
     endpoint.outcome.status = 404;
@@ -151,10 +147,9 @@ static void set_topic_policy(const char *policy)
     OK(CALL("SetTopicAttributes", "&AttributeName=Policy&AttributeValue=%s", policy));
 }
 
-static void test_later_denial_stops_existing_subscriptions(void **state)
+TEST(test_later_denial_stops_existing_subscriptions)
 {
     char saved[sizeof subscription];
-    (void)state;
     strcpy(saved, subscription);
     endpoint.outcome.status = 200;
     create_queue("heard", "");
@@ -175,7 +170,7 @@ static void test_later_denial_stops_existing_subscriptions(void **state)
     strcpy(subscription, saved);
 }
 
-static void test_later_denial_stops_a_webhook(void **state)
+TEST(test_later_denial_stops_a_webhook)
 {
     static const char *const urls[] = {"http://hooks.test/", "https://hooks.test/"};
     static const char alter[] = "{'QueueUrl':'hooked%d','Attributes':{'Policy':'%s'}}";
@@ -183,7 +178,6 @@ static void test_later_denial_stops_a_webhook(void **state)
         "{\\'Statement\\':{\\'Effect\\':\\'Deny\\',\\'Principal\\':\\'*\\',\\'Action\\':[\\'sqs:"
         "ReceiveMessage\\',"
         "\\'sqs:DeleteMessage\\'],\\'Condition\\':{\\'Bool\\':{\\'aws:SecureTransport\\':false}}}}";
-    (void)state;
     endpoint.outcome.status = 200;
     for (int has_tls = 0; has_tls < 2; has_tls++) {
         assert_int_equal(client_run(&native, NULL, "putQueue",
@@ -200,13 +194,12 @@ static void test_later_denial_stops_a_webhook(void **state)
     }
 }
 
-static void test_binding_cannot_promise_what_its_queue_does_not_do(void **state)
+TEST(test_binding_cannot_promise_what_its_queue_does_not_do)
 {
     static const char *const arguments[] = {
         "'RedrivePolicy':'{\\'deadLetterTargetArn\\':\\'" QUEUE_ARN "elsewhere\\'}'",
         "'DeliveryPolicy':'{\\'throttlePolicy\\':{\\'maxReceivesPerSecond\\':1}}'"};
     char queue[QUEUE_NAME_MAX + 1];
-    (void)state;
     subscription_name_queue("hooks", "https://hooks.test/?key=secret", queue);
     for (size_t i = 0; i < 2; i++)
         assert_int_equal(
@@ -227,11 +220,10 @@ static void swap_notifiers(struct notifier **others)
 }
 
 /* A build without this frontend can meet a topic in its data directory. */
-static void test_node_without_notifier_rejects_topics_and_keeps_their_messages(void **state)
+TEST(test_node_without_notifier_rejects_topics_and_keeps_their_messages)
 {
     struct notifier *others[3] = {0};
     char queue[QUEUE_NAME_MAX + 1];
-    (void)state;
     endpoint.outcome.status = 200;
     swap_notifiers(others);
     assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'new','type':'x-sns'}"),
@@ -271,9 +263,8 @@ static int apply_document(const char *document)
 }
 
 /* It continues with the topic of the previous tests. */
-static void test_deleted_topic_returns_with_its_export(void **state)
+TEST(test_deleted_topic_returns_with_its_export)
 {
-    (void)state;
     OK(FORM("Action=TagResource&ResourceArn=" ARN "hooks&Tags.member.1.Key=team&Tags.member.1.Value=a"));
     subscribe("absent", ENTRY(1, "FilterPolicy", "{'a':[1]}"));
     char *before = export_definitions();
@@ -302,11 +293,10 @@ static void test_deleted_topic_returns_with_its_export(void **state)
     free(between);
 }
 
-static void test_delays_grow_by_the_backoff_function(void **state)
+TEST(test_delays_grow_by_the_backoff_function)
 {
     static const int64_t middle_ms[] = {8500, 6000, 4000, 2000};
     struct delivery_policy p = {1, 16, 6, 1, 1, .max_delay_retries = 1};
-    (void)state;
     for (p.growth = GROWTH_LINEAR; p.growth <= GROWTH_EXPONENTIAL; p.growth++) {
         const int64_t expected[] = {
             0, 1000, 1000, middle_ms[p.growth], p.growth == GROWTH_EXPONENTIAL ? 4000 : 16000, 16000, -1};
@@ -325,19 +315,4 @@ static int set_up_endpoint(void **state)
     return 0;
 }
 
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_endpoint_confirms_and_then_gets_messages_by_its_policy),
-        cmocka_unit_test(test_publisher_cannot_forge_a_confirmation),
-        cmocka_unit_test(test_only_server_errors_and_throttling_are_retried),
-        cmocka_unit_test(test_failed_request_waits_for_a_dead_letter_queue_that_admits_the_topic),
-        cmocka_unit_test(test_later_denial_stops_existing_subscriptions),
-        cmocka_unit_test(test_later_denial_stops_a_webhook),
-        cmocka_unit_test(test_binding_cannot_promise_what_its_queue_does_not_do),
-        cmocka_unit_test(test_node_without_notifier_rejects_topics_and_keeps_their_messages),
-        cmocka_unit_test(test_deleted_topic_returns_with_its_export),
-        cmocka_unit_test(test_delays_grow_by_the_backoff_function),
-    };
-    return cmocka_run_group_tests(tests, set_up_endpoint, tear_down);
-}
+GROUP_FIXTURE(set_up_endpoint, tear_down);

@@ -3,9 +3,10 @@
 #include "node/selector/attributes.h"
 #include "tests/unit/frontend/sqs/sns/fixture.h"
 
-static void test_topic_delivers_raw_wrapped_and_filtered_copies(void **state)
+GROUP_FIXTURE(set_up, tear_down);
+
+TEST(test_topic_delivers_raw_wrapped_and_filtered_copies)
 {
-    (void)state;
     create_sns_topic("orders", "");
     create_queue("raw", "");
     create_queue("wrapped", "'DelaySeconds':'1'");
@@ -45,10 +46,9 @@ static void test_topic_delivers_raw_wrapped_and_filtered_copies(void **state)
     assert_string_equal(drain("wrapped"), "");
 }
 
-static void test_undeliverable_message_is_redriven_or_declined(void **state)
+TEST(test_undeliverable_message_is_redriven_or_declined)
 {
     static char large[1100];
-    (void)state;
     create_sns_topic("failing", "");
     create_queue("other", "");
     create_queue("small", "'MaximumMessageSize':'1024'");
@@ -91,9 +91,8 @@ static void test_undeliverable_message_is_redriven_or_declined(void **state)
     assert_string_equal(drain("rescue"), "f;");
 }
 
-static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
+TEST(test_policies_of_the_topic_and_the_queue_are_enforced)
 {
-    (void)state;
     create_sns_topic("guarded", "");
     create_queue("admits", SEND_POLICY("guarded"));
     create_queue("refuses", SEND_POLICY("elsewhere"));
@@ -120,9 +119,8 @@ static void test_policies_of_the_topic_and_the_queue_are_enforced(void **state)
                      ERR_NO_ROUTE);
 }
 
-static void test_topic_gets_no_alternate_exchange(void **state)
+TEST(test_topic_gets_no_alternate_exchange)
 {
-    (void)state;
     create_queue("spy", "");
     assert_int_equal(
         client_run(&native, NULL, "putExchange", "{'exchange':'own','type':'x-sns','alternate':''}"),
@@ -141,9 +139,8 @@ static void test_topic_gets_no_alternate_exchange(void **state)
     assert_int_equal(client_run(&native, NULL, "deletePolicy", "{'policy':'p'}"), 0);
 }
 
-static void test_fifo_topic_is_no_dead_letter_exchange(void **state)
+TEST(test_fifo_topic_is_no_dead_letter_exchange)
 {
-    (void)state;
     create_sns_topic("named.fifo", FIFO_TOPIC);
     assert_int_equal(client_run(&native, NULL, "putQueue",
                                 "{'queue':'n','settings':{'dead-letter-exchange':'named.fifo'}}"),
@@ -154,11 +151,10 @@ static void test_fifo_topic_is_no_dead_letter_exchange(void **state)
         ERR_INVALID_CONFIG);
 }
 
-static void test_subscriptions_get_dead_letters_like_publishes(void **state)
+TEST(test_subscriptions_get_dead_letters_like_publishes)
 {
     static const char *const queues[] = {"dl-raw", "dl-wrapped", "dl-filtered", "dl-rescue", "dl-bound"};
     static const char binding[] = "{'exchange':'dlx','destination':'behind','to_exchange':true}";
-    (void)state;
     create_sns_topic("behind", "");
     for (size_t i = 0; i < sizeof queues / sizeof *queues; i++)
         create_queue(queues[i], "");
@@ -188,9 +184,8 @@ static void test_subscriptions_get_dead_letters_like_publishes(void **state)
     }
 }
 
-static void test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe(void **state)
+TEST(test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe)
 {
-    (void)state;
     create_sns_topic("left", "");
     create_queue("dl-full", "");
     subscribe("dl-full", "");
@@ -212,7 +207,7 @@ static void test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe(voi
     assert_has(drain("dl-full"), ARN "left\"}"); /* It has no UnsubscribeURL. */
 }
 
-static void test_invalid_request_gets_the_error_of_sns(void **state)
+TEST(test_invalid_request_gets_the_error_of_sns)
 {
     static const char *const cases[][2] = {
         {"CreateTopic&Name=a.b", "InvalidParameter"},
@@ -242,7 +237,6 @@ static void test_invalid_request_gets_the_error_of_sns(void **state)
         {"ListTagsForResource&ResourceArn=" ARN "missing", "ResourceNotFound"},
         {"ListTopics&NextToken=x", "InvalidParameter"},
     };
-    (void)state;
     create_sns_topic("e", "");
     assert_int_equal(client_run(&native, NULL, "putExchange", "{'exchange':'plain','type':'fanout'}"), 0);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
@@ -251,10 +245,9 @@ static void test_invalid_request_gets_the_error_of_sns(void **state)
     assert_int_equal(client_run(&native, NULL, "getExchange", "{'exchange':'plain'}"), 0);
 }
 
-static void test_list_continues_at_another_node(void **state)
+TEST(test_list_continues_at_another_node)
 {
     char queue[16];
-    (void)state;
     create_sns_topic("many", "");
     for (int i = 100; i <= 200; i++) {
         snprintf(queue, sizeof queue, "q%d", i);
@@ -269,11 +262,10 @@ static void test_list_continues_at_another_node(void **state)
     free(token);
 }
 
-static void test_each_copy_keeps_its_own_id(void **state)
+TEST(test_each_copy_keeps_its_own_id)
 {
     static const char *const queues[] = {"id-raw", "id-wrapped"};
     char ids[3][40];
-    (void)state;
     create_sns_topic("ids", "");
     create_queue("id-dead", "");
     for (size_t i = 0; i < 2; i++) {
@@ -302,9 +294,8 @@ static void test_each_copy_keeps_its_own_id(void **state)
     }
 }
 
-static void test_envelope_ignores_a_type_that_does_not_fit(void **state)
+TEST(test_envelope_ignores_a_type_that_does_not_fit)
 {
-    (void)state;
     static const char *const types[] = {"a Number", "a junk", "a String.\xff"};
     for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
         const struct record_header headers[] = {
@@ -316,22 +307,4 @@ static void test_envelope_ignores_a_type_that_does_not_fit(void **state)
         assert_non_null(strstr((const char *)out.data, "{\"Type\":\"String\",\"Value\":\"x\"}"));
         bytes_close(&out);
     }
-}
-
-int main(void)
-{
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_envelope_ignores_a_type_that_does_not_fit),
-        cmocka_unit_test(test_each_copy_keeps_its_own_id),
-        cmocka_unit_test(test_topic_delivers_raw_wrapped_and_filtered_copies),
-        cmocka_unit_test(test_undeliverable_message_is_redriven_or_declined),
-        cmocka_unit_test(test_policies_of_the_topic_and_the_queue_are_enforced),
-        cmocka_unit_test(test_topic_gets_no_alternate_exchange),
-        cmocka_unit_test(test_fifo_topic_is_no_dead_letter_exchange),
-        cmocka_unit_test(test_subscriptions_get_dead_letters_like_publishes),
-        cmocka_unit_test(test_waiting_dead_letter_keeps_its_envelope_after_an_unsubscribe),
-        cmocka_unit_test(test_invalid_request_gets_the_error_of_sns),
-        cmocka_unit_test(test_list_continues_at_another_node),
-    };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
 }
