@@ -10,7 +10,7 @@ set(PYTHON_PACKAGES ${CMAKE_CURRENT_BINARY_DIR}/python)
 file(MAKE_DIRECTORY ${PYTHON_PACKAGES})
 file(CREATE_LINK /usr/lib/python3/dist-packages/yaml ${PYTHON_PACKAGES}/yaml SYMBOLIC)
 
-# test(NAME [LONG] [HEAVY] [ALONE] [SIMULATED] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
+# test(NAME [LONG] [HEAVY] [ALONE] [NEEDS TARGET...] COMMAND PROGRAM ARGUMENT...) registers a test.
 #
 # PROGRAM is a target, or the path of a script relative to the caller. The target needs_NAME, with underscores for slashes, builds it
 # and the targets of NEEDS. All tests run in parallel, each with its own ports. A test fails if it loses a node, and exits
@@ -19,9 +19,8 @@ file(CREATE_LINK /usr/lib/python3/dist-packages/yaml ${PYTHON_PACKAGES}/yaml SYM
 #   LONG       The test runs only in `./run test --all`. Use it for a test that takes more than a few seconds.
 #   HEAVY      The test keeps two cores busy, so fewer others run beside it.
 #   ALONE      The test limits how long clients may pause, so no other runs beside it.
-#   SIMULATED  The test kills simulated processes. They do not free their memory, so leak detection is off.
 function(test name)
-  cmake_parse_arguments(PARSE_ARGV 1 test "LONG;HEAVY;ALONE;SIMULATED" "" "NEEDS;COMMAND")
+  cmake_parse_arguments(PARSE_ARGV 1 test "LONG;HEAVY;ALONE" "" "NEEDS;COMMAND")
   list(POP_FRONT test_COMMAND program)
   if(TARGET ${program})
     list(APPEND test_NEEDS ${program})
@@ -42,9 +41,6 @@ function(test name)
   set(environment FLOTILLA_CONTEXT=none FLOTILLA_LOCAL_DIR= FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME= FLOTILLA_CERT_FILE=
       FLOTILLA_KEY_FILE= FLOTILLA_USER= FLOTILLA_PASSWORD_FILE= FLOTILLA_TOKEN_FILE= FLOTILLA_MECHANISM=
       AWS_EC2_METADATA_DISABLED=true PYTHONPATH=${PYTHON_PACKAGES} PYTHONDONTWRITEBYTECODE=1)
-  if(test_SIMULATED)
-    list(APPEND environment ASAN_OPTIONS=detect_leaks=0:abort_on_error=1)
-  endif()
   # A timeout only ends a test that hangs. It must be far above what the test takes on a busy machine.
   set_tests_properties(${name} PROPERTIES ENVIRONMENT "${environment}" SKIP_RETURN_CODE 77 TIMEOUT 900)
   if(test_LONG)
@@ -65,15 +61,11 @@ function(test name)
   endif()
 endfunction()
 
-# link_wraps(TARGET SOURCE...) passes --wrap to the linker for each function that a line "WRAP(TYPE, NAME, ..." of the sources defines.
-function(link_wraps target)
-  foreach(source ${ARGN})
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${source})
-    file(READ ${source} text)
-    string(REGEX MATCHALL "\nWRAP[^,]*, [A-Za-z0-9_]+" wraps "${text}")
-    list(TRANSFORM wraps REPLACE "^[^,]*, " "-Wl,--wrap=")
-    target_link_options(${target} PRIVATE ${wraps})
-  endforeach()
+# wrap_functions(TARGET NAME...) makes the linker send the calls of each function to __wrap_NAME: see unit/support/wrap.h.
+# For a library, this applies to the programs that link it.
+function(wrap_functions target)
+  list(TRANSFORM ARGN PREPEND -Wl,--wrap=)
+  target_link_options(${target} PUBLIC ${ARGN})
 endfunction()
 
 set(BUILD ${CMAKE_BINARY_DIR}) # Most scripts take it as an argument.

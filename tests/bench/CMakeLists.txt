@@ -10,7 +10,7 @@ target_include_directories(bench_consensus PRIVATE ${TESTS}/unit/consensus)
 target_link_libraries(bench_consensus PRIVATE consensus)
 test(bench/consensus COMMAND bench_consensus 0.1)
 add_executable(bench_groups bench_groups.c)
-target_link_libraries(bench_groups PRIVATE test_support)
+target_link_libraries(bench_groups PRIVATE test_support c_test)
 test(bench/groups COMMAND bench_groups 0.2 10)
 
 file(GLOB BENCH_SUPPORT_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.c)
@@ -34,9 +34,9 @@ test(bench/trace LONG HEAVY NEEDS ${PROGRAMS} COMMAND bench_cluster trace --fill
 add_executable(bench_large_cluster bench_large_cluster.c)
 target_link_libraries(bench_large_cluster PRIVATE test_support)
 set_target_properties(bench_large_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-test(bench/large_cluster SIMULATED COMMAND bench_large_cluster 20 300)
-test(bench/most_hosts LONG SIMULATED COMMAND bench_large_cluster 128 128)
-test(bench/many_cores LONG SIMULATED COMMAND bench_large_cluster 17 136 8)
+test(bench/large_cluster COMMAND bench_large_cluster 20 300)
+test(bench/most_hosts LONG COMMAND bench_large_cluster 128 128)
+test(bench/many_cores LONG COMMAND bench_large_cluster 17 136 8)
 
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)

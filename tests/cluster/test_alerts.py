@@ -268,7 +268,7 @@ def check_relayed_link(now):
 
 
 def check_stalled_group(now):
-    """A stall takes minutes. unit/app/consumer_lag/stalls checks that the gauge follows a real one."""
+    """A stall takes minutes. unit/monitor/consumer_lag/stalls checks that the gauge follows a real one."""
     if not is_firing(rules["FlotillaConsumerStalled"], now, now.substitute(1, "flotilla_consumer_stalled_groups", 1)):
         fail("FlotillaConsumerStalled does not fire")
     seen.add("FlotillaConsumerStalled")

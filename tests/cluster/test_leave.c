@@ -1,5 +1,5 @@
 /* Tests `flotilla cluster decommission` and `flotilla cluster remove --dead` under load. The controller's
- * checks are in tests/unit/cluster/test_leave.c. */
+ * checks are in tests/unit/cluster/nodes/test_leave.c. */
 #include "client/cli/util/operation.h"
 #include "tests/cluster/support/harness.h"
 

@@ -21,12 +21,10 @@ add_custom_command(OUTPUT ${schema}.pb-c.c ${schema}.pb-c.h DEPENDS ${schema}.pr
                    COMMAND ${PROTOC} --proto_path=${tree} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${tree} ${schema}.proto VERBATIM)
 set_source_files_properties(${schema}.pb-c.c PROPERTIES COMPILE_OPTIONS -w)
 
-# These files depend on a constant or on the size of a struct that changes.
-execute_process(COMMAND grep -rlE --include=*.c "FEATURE_LEVEL_MAX|Flotilla__ClusterRecord" node
-                WORKING_DIRECTORY ${CMAKE_SOURCE_DIR} OUTPUT_VARIABLE dependents COMMAND_ERROR_IS_FATAL ANY)
-string(REGEX MATCHALL "[^\n]+" dependents "${dependents}")
+# These files depend on a constant or on the size of a struct that changes. The test style/layout checks the list.
+set(dependents node/app/definitions_file.c node/cluster/metadata/log/metadata_apply.c node/cluster/metadata/metadata.c
+    node/cluster/recovery/restored_metadata.c node/env/env.c node/rpc/rpc.c)
 list(REMOVE_ITEM dependents ${changed})
-list(SORT dependents)
 list(TRANSFORM dependents PREPEND ${CMAKE_SOURCE_DIR}/)
 list(TRANSFORM changed PREPEND ${tree}/)
 

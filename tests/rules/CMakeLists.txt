@@ -2,11 +2,12 @@
 if(NOT FLOTILLA_SANITIZE AND NOT FLOTILLA_PRODUCTION) # Link-time optimization bypasses --wrap.
   add_library(rule_sabotage OBJECT sabotage.c)
   target_link_libraries(rule_sabotage PRIVATE test_support)
-  target_link_options(rule_sabotage INTERFACE -Wl,--wrap=management_merge,--wrap=gaps_check,--wrap=receiver_acknowledge_any)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS table.txt)
-  file(READ table.txt text)
-  string(REGEX MATCHALL "unit_[a-z0-9_]+" targets "${text}")
-  list(REMOVE_DUPLICATES targets)
+  wrap_functions(rule_sabotage management_merge gaps_check receiver_acknowledge_any)
+  # The programs of table.txt. The test fails if one is missing, because its sabotages then have no effect.
+  set(targets unit_frontend_amqp_security unit_frontend_nats_jetstream_consumers_advisories
+      unit_frontend_nats_jetstream_consumers_consumers unit_frontend_pulsar_consumers_batches
+      unit_frontend_pulsar_consumers_order unit_frontend_pulsar_consumers_subscriptions unit_frontend_sqs_messages_messages
+      unit_frontend_stomp_instructions unit_service_queues_stream_interactions)
   foreach(target ${targets})
     target_link_libraries(${target} PRIVATE rule_sabotage)
   endforeach()

@@ -99,8 +99,8 @@ stage_determinism() {
 
 # Runs the tests of the formats and some seeds under qemu-user. Each architecture then opens the data that the other has written.
 stage_arm64() {
-    local formats='^(golden/data|unit/(proto/.*|base/hash|env/files|bucket/envelope|remote/remote_log|cluster/(commands|metadata.*)))$'
-    formats+='|^unit/(queue/(recent_ids|side_index|table|move/letter)|storage/(address_book|data_dir|inspect.*|journal/journal|log/log|trace/.*|wal/wal))$'
+    local formats='^(golden/data|unit/(proto/.*|base/hash|env/linux/files|bucket/envelope|remote/remote_log|cluster/metadata/(.*/)?(commands|metadata.*)))$'
+    formats+='|^unit/(queue/(dedup/recent_ids|records/side_index|table/table|move/letter)|storage/(directory/.*|inspect/.*|journal/journal|log/log|trace/.*|wal/wal))$'
     if [ "$(uname -m)" != x86_64 ]; then
         echo "arm64: the stage compares with x86-64, which this machine is not" >"$results/skipped"
         return

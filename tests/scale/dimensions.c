@@ -173,7 +173,7 @@ static void fill_quotas(struct world *w, unsigned first)
                   "{'user': 'u%u', 'storage_bytes': 1000000, 'produce_bytes_per_s': 1000000}");
 }
 
-/* tests/CMakeLists.txt makes a test of each row. */
+/* Name each row in tests/scale/CMakeLists.txt, which makes a test of it. */
 const struct dimension dimensions[] = {
     {"backlog", 3000, fill_backlog, .has_users = false},
     {"delayed", 10000, fill_delayed, .has_users = false},

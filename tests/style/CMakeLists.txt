@@ -1,6 +1,7 @@
 # Rules that the compiler cannot check.
 test(style/includes COMMAND test_includes.sh)
 test(style/globals COMMAND test_globals.sh)
+test(style/layout COMMAND test_layout.py)
 test(style/labels COMMAND test_labels.sh)
 test(style/json_parsing COMMAND test_json_parsing.sh)
 test(style/stored_text COMMAND test_stored_text.sh)

@@ -107,7 +107,7 @@ def make_page(rows):
 
 def limits_with_test_of_share():
     """Returns the limits that a test fills for one user. One more test iterates over all pools of the sessions."""
-    paths = [*glob.glob("tests/unit/frontend/access/test_*shares.c"), "tests/unit/app/definitions/test_delegation.c",
+    paths = [*glob.glob("tests/unit/frontend/access/test_*shares.c"), "tests/unit/api/definitions/test_delegation.c",
              "tests/unit/frontend/access/test_sessions.c", "tests/unit/queue/move/test_route.c",
              "tests/unit/security/test_audit.c"]
     cases = re.findall(r"(?:assert_share\w+\(|exhaust\(|{)LIMIT_(\w+),", "".join(open(path).read() for path in paths))

@@ -39,7 +39,7 @@ def check_inputs():
     taken = {s for _, arguments in functions.values() for s in re.findall(r"struct (\w+) \*?\w", arguments)}
     returned = set(re.findall(r"const struct (\w+) \*(?:\*|flotilla_)", text))
     program = "".join(f'#include "{path}"\n' for path in HEADERS)
-    test = (ROOT / "tests/unit/client/test_abi.c").read_text()
+    test = (ROOT / "tests/unit/client/api/test_abi.c").read_text()
     for name in sorted(taken & set(structs) - returned):
         sizes = " + ".join(f"sizeof({name.upper()}().{field})" for field in re.findall(r"(\w+)[,;]", structs[name]))
         # Padding is not initialized. A newer library would read it as a field, and an older one would reject it.
@@ -47,7 +47,7 @@ def check_inputs():
             _Static_assert({sizes} + {PADDING.get(name, 0)} == sizeof(struct {name}), "{name} must not add padding");"""
         for function, (_, arguments) in functions.items():
             if f"struct {name} *" in arguments and f"{function}(" not in test:
-                yield f"{function} takes a {name}: add it to tests/unit/client/test_abi.c"
+                yield f"{function} takes a {name}: add it to tests/unit/client/api/test_abi.c"
     if subprocess.run(["cc", "-fsyntax-only", "-xc", "-"], input=program, text=True).returncode != 0:
         yield "a struct that the application fills cannot grow"
 

@@ -9,7 +9,7 @@ enum { MEMORY_PER_UNIT = 10 << 10, MILLION = 1000 * 1000 };
 
 /* The libraries do not report their memory, so it is estimated from the text and from the steps of the
  * compilation. The text alone would miss built-in imports and the expansion of patterns. The factors are the
- * worst cases that test_schema_compiler.c measures. */
+ * worst cases that unit/service/schemas/compiler measures. */
 static const struct {
     size_t memory_per_text_byte, memory_per_step;
     int64_t steps_max;

@@ -1,9 +1,9 @@
 /* Fails a fuzz target on an input that costs too much for its size. The linker routes every call of the
  * target through this file (--wrap), with libFuzzer and with fuzz_main.c.
  *
- * Each limit is the target's allowance from tests/CMakeLists.txt plus a multiple of the input's size. Heap
- * memory and allocations do not depend on the machine. CPU time does, so its limit only catches loops that
- * allocate nothing and are slower by orders of magnitude. */
+ * Each limit is the target's allowance from tests/fuzz/CMakeLists.txt plus a multiple of the input's size.
+ * Heap memory and allocations do not depend on the machine. CPU time does, so its limit only catches loops
+ * that allocate nothing and are slower by orders of magnitude. */
 #include <errno.h>
 #include <malloc.h>
 #include <signal.h>

@@ -497,6 +497,22 @@ static void process_end(struct sim_host *host, bool silent)
         loop_end(host->process, silent);
 }
 
+static bool has_killed_process;
+
+/* LeakSanitizer calls this function before it checks. A killed process cannot free its memory, and that memory
+ * looks like any other leak. */
+int __lsan_is_turned_off(void);
+int __lsan_is_turned_off(void)
+{
+    return has_killed_process;
+}
+
+static void process_kill(struct sim_host *host, bool silent)
+{
+    has_killed_process |= host->process != NULL;
+    process_end(host, silent);
+}
+
 static void process_free(struct sim_process *p)
 {
     p->env.timers.size = 0; /* A timer started after the process died may already be freed. */
@@ -668,14 +684,14 @@ void sim_loop_end(struct env *env)
 
 void sim_host_kill(struct sim_host *host)
 {
-    process_end(host, false);
+    process_kill(host, false);
 }
 
 void sim_host_crash(struct sim_host *host)
 {
     SIM_FOR_EACH_LOOP (p, host)
         works_lose_power(p);
-    process_end(host, true);
+    process_kill(host, true);
     sim_disk_lose_power(host->disk);
 }
 
@@ -690,7 +706,7 @@ void sim_host_crash_during(struct sim_host *host, void (*run)(void *data), void 
     run(data);
     p->job_syncs = NULL;
     sim_syncs_end(&syncs);
-    process_end(host, true);
+    process_kill(host, true);
     sim_disk_lose_power(host->disk);
 }
 
@@ -827,7 +843,7 @@ static void host_destroy(struct sim_host *host)
 void sim_destroy(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->host_count; i++)
-        sim_host_kill(sim->hosts[i]);
+        process_end(sim->hosts[i], false);
     while (sim_event_next_ns(sim) != UINT64_MAX) {
         struct sim_event *event = sim_event_pop(sim);
         event->drop(event);

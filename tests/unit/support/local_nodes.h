@@ -54,8 +54,8 @@ void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, uns
  * test_password(name) for both SCRAM mechanisms. The nodes are simulated unless `seed` is 0. */
 void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, unsigned count,
                                  const char *const *users, void (*adjust)(struct node_config *config));
-/* Kills a simulated node as SIGKILL would. The node's memory is leaked, so tests/CMakeLists.txt turns off
- * leak detection for tests that call this function. */
+/* Kills a simulated node as SIGKILL would. The node's memory is leaked, so the simulator turns off
+ * leak detection for the program. */
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index);
 /* Keeps the running nodes of a simulation from relaying failed links, so that one cut link separates its two
  * nodes, as it does if the third node cannot relay. */

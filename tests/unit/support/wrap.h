@@ -1,5 +1,5 @@
-/* Replaces a function for its callers in other files; the original is __real_NAME. The program's row in
- * tests/CMakeLists.txt must call link_wraps. */
+/* Replaces a function for its callers in other files; the original is __real_NAME. The program's
+ * CMakeLists.txt must pass the name to wrap_functions. */
 #ifndef UNIT_SUPPORT_WRAP_H
 #define UNIT_SUPPORT_WRAP_H
 

@@ -173,7 +173,7 @@ static const struct rule_row native_rows[] = {
     {CALL("alterQuota", "{'user': 'bob', 'fetch_bytes_per_s': 1000000}"), {CLUSTER(ALTER_CONFIGS)}},
     {CALL("listQuotas", "{}"), {CLUSTER(DESCRIBE_CONFIGS)}},
     {CALL("assignOwner", "{'user': 'bob', 'queue': 'unowned'}"), {CLUSTER(ALTER_CONFIGS)}, .result = ERR_UNKNOWN_QUEUE},
-    {CALL("exportDefinitions", "{}"), LOGIN_ONLY}, /* unit/app/definitions tests their rights. */
+    {CALL("exportDefinitions", "{}"), LOGIN_ONLY}, /* unit/api/definitions tests their rights. */
     {CALL("planDefinitions", "{'document': '{}'}"), LOGIN_ONLY},
     {CALL("applyDefinitions", "{'document': '{}'}"), LOGIN_ONLY},
     {CALL("whoami", "{}"), LOGIN_ONLY},

@@ -401,6 +401,12 @@ TEST(test_waiting_sync_ends_when_the_right_is_revoked)
 
 /* ---- several nodes ---- */
 
+static void adjust(struct node_config *config)
+{
+    config->group_initial_delay_ms = 10000;
+    config->cache_bytes = 64 * 1024;
+}
+
 /* The rules are changed through node 1. Alice uses another node, which leads partition 0 of `orders`. */
 static int set_up_three_nodes(void **)
 {
@@ -451,12 +457,6 @@ TEST(test_known_view_changes_with_the_rules)
     flotilla__metadata_response__free_unpacked(before, NULL);
     flotilla__metadata_response__free_unpacked(same, NULL);
     flotilla__metadata_response__free_unpacked(after, NULL);
-}
-
-static void adjust(struct node_config *config)
-{
-    config->group_initial_delay_ms = 10000;
-    config->cache_bytes = 64 * 1024;
 }
 
 static int set_up(void **)

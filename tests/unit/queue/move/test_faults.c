@@ -5,7 +5,7 @@
  *               +--> spread                (with three partitions)
  *               \--> narrow                (often full)
  *
- * Run it with a seed as its argument to repeat one case. */
+ * Set the variable SEED to repeat one case. */
 #include "tests/unit/queue/move/world.h"
 
 #include <stdio.h>
