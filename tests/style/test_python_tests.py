@@ -38,7 +38,7 @@ def calls_in(node):
 
 
 def changes_search_path(node):
-    return isinstance(node, ast.Attribute) and ast.unparse(node) in ("sys.path", "site.addsitedir")
+    return isinstance(node, ast.Attribute) and (getattr(node.value, "id", ""), node.attr) in (("sys", "path"), ("site", "addsitedir"))
 
 
 def is_waiting_loop(function):
