@@ -31,7 +31,7 @@ def result(c, *arguments, status=0):
 
 
 def fails(c, text, *arguments, status=1):
-    done = c.run_tool(*arguments)
+    done = c.run_tool(*arguments) if c else run_tool(*arguments, status=None)
     assert done.returncode == status and text in done.stderr + done.stdout, done
 
 
@@ -390,7 +390,7 @@ def test_init_gives_all_nodes_the_archive_and_its_key():
 
 
 def succeeds(c, *arguments):
-    done = c.run_tool(*arguments)
+    done = c.run_tool(*arguments) if c else run_tool(*arguments, status=None)
     assert done.returncode == 0, done
     return done.stdout
 
