@@ -145,6 +145,9 @@ void one_group_init(struct one_group *r, uint64_t seed, unsigned nodes, unsigned
 
 void one_group_close(struct one_group *r)
 {
+    for (unsigned i = 0; i < r->cluster.n; i++)
+        if (r->cluster.nodes[i].up)
+            sim_host_kill(r->hosts[i]);
     sim_destroy(r->sim);
     for (unsigned i = 0; i < r->cluster.n; i++)
         r->cluster.nodes[i].logger = NULL;

@@ -8,7 +8,8 @@
  *
  * After a process is killed, none of its callbacks or timers run, and the memory allocated by the code under
  * test is not freed. Its env stays valid until sim_destroy; calls on it do nothing or return errors. A test
- * may therefore free its own structs at any time after the kill.
+ * may therefore free its own structs at any time after the kill. The first kill or crash turns LeakSanitizer
+ * off for the program. sim_destroy does not, so stop or kill a running node before calling it.
  *
  * Unless noted otherwise, call these functions from the test itself and not from a callback. */
 #ifndef SIM_ENV_ENV_SIM_H

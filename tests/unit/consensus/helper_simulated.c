@@ -21,6 +21,9 @@ void simulated_init(struct simulated *s, unsigned n, unsigned n_groups)
 
 void simulated_close(struct simulated *s)
 {
+    for (unsigned i = 0; i < s->cluster.n; i++)
+        if (s->cluster.nodes[i].up)
+            sim_host_kill(s->hosts[i]);
     sim_destroy(s->sim);
     for (unsigned i = 0; i < s->cluster.n; i++)
         s->cluster.nodes[i].logger = NULL; /* The logger was freed with its simulated process. */

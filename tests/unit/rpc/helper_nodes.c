@@ -91,6 +91,7 @@ int nodes_set_up(void **state)
 int nodes_tear_down(void **state)
 {
     struct nodes *s = *state;
+    sim_crash_all(s->sim);
     sim_destroy(s->sim);
     logger_destroy(s->logger);
     fclose(s->log);

@@ -375,6 +375,7 @@ static void enable_protocols(struct node_config *config)
 static int set_up_node(void **state)
 {
     *state = cluster;
+    at = controller = 0;
     local_nodes_open_simulated(cluster, 1, 1, enable_protocols);
     sim_run_for(cluster->sim, 3000 * NS_PER_MS);
     session_init_internal(&admin, &nodes.nodes[0]->service.sessions);

@@ -412,6 +412,8 @@ static const struct worker pulsar_worker = {"pulsar", take_with_pulsar, settle_p
 
 static bool create_with_share_group(const char *options)
 {
+    if (own.kafka.wire.env != NULL) /* A test may repeat the declaration. */
+        kafka_client_close(&own.kafka);
     kafka_client_open(&own.kafka, scene.cluster.env, port_of("kafka"));
     kafka_client_call_text(&own.kafka, KAFKA_API_SHARE_GROUP_HEARTBEAT,
                            newest_version(KAFKA_API_SHARE_GROUP_HEARTBEAT), "%s", options);
