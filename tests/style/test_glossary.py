@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 """Checks that the file which each entry of docs/glossary.md names uses the entry's terms, so that no entry outlives its subject."""
-import pathlib
 import re
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+from support import ROOT
 
 
 def problems():

@@ -7,7 +7,8 @@ import re
 import sys
 
 sys.dont_write_bytecode = True
-from test_links import ROOT, project_files
+from support import ROOT
+from support.sources import project_files
 
 WIDTH = 110
 # tests/cluster/support/run_markdown.sh runs each line with four leading spaces. Markdown accepts less for a continuation.

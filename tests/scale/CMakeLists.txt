@@ -1,0 +1,17 @@
+# The scale test compares the cost of each operation at two sizes of state: see docs/internals/testing.md.
+file(GLOB SCALE_SOURCES CONFIGURE_DEPENDS *.c)
+add_executable(scale ${SCALE_SOURCES})
+target_link_libraries(scale PRIVATE test_support)
+wrap_functions(scale dispatch_frame amqp_method_decode flotilla__queue_frame__pack)
+find_file(VALGRIND_HEADER valgrind/callgrind.h)
+target_compile_definitions(scale PRIVATE EXPLAIN_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/explain.py"
+                           $<$<BOOL:${VALGRIND_HEADER}>:HAS_VALGRIND>)
+if(FLOTILLA_SANITIZE)
+  target_compile_definitions(scale PRIVATE HAS_SANITIZER)
+endif()
+set_target_properties(scale PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+foreach(name backlog delayed unacknowledged keys ids queues bindings groups connections users acls quotas)
+  test(scale/${name} LONG COMMAND scale ${name})
+endforeach()
+test(scale/sabotage LONG COMMAND scale --sabotage backlog idle)
+test(scale/backlog_sample COMMAND scale --quick backlog queue_consume queue_alter stream_filter kill_leader restart_leader)

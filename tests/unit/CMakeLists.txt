@@ -1,0 +1,116 @@
+# tests/unit mirrors the source. unit_tests(LAYER LIBRARY...) makes a program and a test of each LAYER/**/test_*.c. The program
+# links the libraries, the helper_*.c files at the top of LAYER, and the fixture.c of its own subfolder if there is one.
+add_compile_definitions(GOLDEN_DIR="${TESTS}/golden")
+
+function(unit_tests layer)
+  set(directory ${CMAKE_CURRENT_SOURCE_DIR}/${layer})
+  file(GLOB_RECURSE programs CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${directory}/test_*.c)
+  file(GLOB_RECURSE fixtures CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${directory}/*/fixture.c)
+  file(GLOB helpers CONFIGURE_DEPENDS ${directory}/helper_*.c)
+  drop_omitted_protocols(programs)
+  if(helpers)
+    add_library(unit_${layer}_helpers OBJECT ${helpers})
+    target_link_libraries(unit_${layer}_helpers PRIVATE ${ARGN} c_test)
+    set(helpers $<TARGET_OBJECTS:unit_${layer}_helpers>)
+  endif()
+  foreach(program ${programs})
+    # frontend/kafka/test_sasl.c becomes the test unit/frontend/kafka/sasl and the target unit_frontend_kafka_sasl.
+    string(REGEX REPLACE "test_([^/]*)\\.c$" "\\1" name unit/${program})
+    string(REPLACE / _ target ${name})
+    if(TARGET ${target}) # An earlier call has taken this subfolder, with other libraries.
+      continue()
+    endif()
+    add_executable(${target} ${program} ${helpers})
+    cmake_path(GET program PARENT_PATH folder)
+    if(${folder}/fixture.c IN_LIST fixtures)
+      string(REPLACE / _ fixture unit/${folder}/fixture)
+      if(NOT TARGET ${fixture})
+        add_library(${fixture} STATIC ${folder}/fixture.c)
+        target_link_libraries(${fixture} PRIVATE ${ARGN} c_test)
+      endif()
+      target_link_libraries(${target} PRIVATE ${fixture})
+    endif()
+    target_link_libraries(${target} PRIVATE ${ARGN} c_test)
+    target_compile_options(${target} PRIVATE -O0) # optimizing a test takes longer than running it
+    test(${name} COMMAND ${target})
+  endforeach()
+endfunction()
+
+# add_to(FOLDER PROGRAM... [SOURCES FILE...] [LIBRARIES LIBRARY...]) adds to programs that need more than their layer has.
+function(add_to folder)
+  cmake_parse_arguments(PARSE_ARGV 1 extra "" "" "SOURCES;LIBRARIES")
+  list(TRANSFORM extra_UNPARSED_ARGUMENTS PREPEND unit/${folder}/ OUTPUT_VARIABLE names)
+  drop_omitted_protocols(names)
+  foreach(name ${names})
+    string(REPLACE / _ target ${name})
+    target_sources(${target} PRIVATE ${extra_SOURCES})
+    target_link_libraries(${target} PRIVATE ${extra_LIBRARIES})
+  endforeach()
+endfunction()
+
+# Generates keys and certificates at run time, for the tests of any layer.
+add_library(test_certificates STATIC support/certificates.c)
+target_link_libraries(test_certificates PUBLIC env)
+
+# Complete nodes in one process, and clients for each protocol.
+file(GLOB_RECURSE SUPPORT_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} support/*.c)
+drop_omitted_protocols(SUPPORT_SOURCES)
+list(REMOVE_ITEM SUPPORT_SOURCES support/certificates.c)
+add_library(test_support STATIC ${SUPPORT_SOURCES})
+set_source_files_properties(support/permissions/rights.c PROPERTIES
+                            COMPILE_DEFINITIONS PERMISSIONS_PAGE="${CMAKE_SOURCE_DIR}/docs/reference/permissions.md")
+target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA_LIBRARY})
+
+unit_tests(proto base)
+unit_tests(schema schema_avro schema_json schema_protobuf)
+unit_tests(base base)
+unit_tests(selector selector)
+unit_tests(env env test_certificates)
+unit_tests(storage storage sim_env)
+unit_tests(security security sim_env test_certificates)
+unit_tests(rpc rpc sim_env test_certificates)
+unit_tests(consensus consensus sim_env)
+unit_tests(cluster cluster sim_env)
+unit_tests(partition partition sim_env)
+unit_tests(queue queue sim_env)
+unit_tests(coordinator coordinator sim_env)
+unit_tests(transaction transaction)
+foreach(layer net config bucket remote archive session service monitor api frontend app)
+  unit_tests(${layer} test_support)
+endforeach()
+unit_tests(client/cli cli)
+unit_tests(client flotilla_client)
+unit_tests(sim sim_env)
+if(TARGET torture_checkers)
+  unit_tests(torture torture_checkers)
+endif()
+
+add_to(storage recovery/marker_scan LIBRARIES partition) # The partition's tests fake the storage.
+# These programs replace the consensus layer with an in-memory fake.
+add_to(cluster controller/remote_settings metadata/queues/queue_routing moves/reassign nodes/leave operations/access_wait
+       operations/operations queue_changes replicas/leadership replicas/replicas
+       SOURCES cluster/fixture.c cluster/fake_consensus.c cluster/fake_rpc.c cluster/fake_storage.c)
+add_to(partition queue_log LIBRARIES queue)
+add_to(queue leader/dispatch/rate move/attached move/faults move/moves move/purge move/route move/waiting SOURCES queue/move/world.c)
+add_to(queue context/link SOURCES rpc/helper_nodes.c)
+add_to(coordinator single_node SOURCES coordinator/single_node.c)
+add_to(session/login imported passwords sessions signatures tokens SOURCES session/login/attempt.c)
+add_to(session/login tokens SOURCES security/helper_issuer.c)
+add_to(frontend amqp/security amqp1/logins nats/logins pulsar/logins SOURCES security/helper_issuer.c)
+add_to(app upgrade LIBRARIES next_version)
+add_to(client/cli workload/verifier LIBRARIES fault_workload)
+add_to(sim checkers/group_history checkers/history plan protocols/nats_key_value_history LIBRARIES simulator)
+# These programs run complete nodes in the simulator.
+add_to(sim checkers/votes corruption/pair faults/scenario frozen_node histories planned_stop rollout scheduling/scheduling slow_disk
+       SOURCES sim/cluster_fixture.c LIBRARIES simulator)
+wrap_functions(unit_app_file_formats file_format_of)
+
+foreach(name keys restore topic_copy)
+  test(unit/archive/remote/${name}_long LONG COMMAND unit_archive_remote_${name} --long)
+endforeach()
+test(unit/frontend/access/work_shares_long LONG COMMAND unit_frontend_access_work_shares --long)
+test(scale/syncs LONG COMMAND unit_app_small_appends_syncs --long)
+if(NOT OMITTED_PROTOCOLS)
+  wrap_functions(unit_frontend_access_all_protocols_lagging_node admission_receive rpc_access_is_behind)
+  test(unit/frontend/all_protocols/queue_settings_long LONG COMMAND unit_frontend_all_protocols_queue_settings --long)
+endif()
