@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25...4.4) # The container image is built with the tools of Debian 12 (decision 217).
+cmake_minimum_required(VERSION 3.25...4.4) # The container image is built with the tools of Debian 12 (decision 69).
 # The test style/version lists the files that must repeat the version. The packaging scripts read it from the cache.
 set(FLOTILLA_VERSION 1.0.0-rc.1 CACHE INTERNAL "")
 string(REPLACE - ~ FLOTILLA_PACKAGE_VERSION ${FLOTILLA_VERSION}) # dpkg and pkg-config sort 1.2.3~rc.1 before 1.2.3
@@ -43,7 +43,7 @@ endif()
 # Line tables (-g1) are enough for stack traces and profiles. Full debug information makes the build 20 % slower.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
-# The build type Dev has no optimization, which halves the time to compile (decision 217).
+# The build type Dev has no optimization, which halves the time to compile (decision 69).
 set(CMAKE_C_FLAGS_DEV "-O0 -g1")
 set(CMAKE_CXX_FLAGS_DEV "${CMAKE_C_FLAGS_DEV}")
 # The build type Fuzz is for clang's libFuzzer. The simulated environment is not under test, so it gives no coverage.
@@ -73,7 +73,7 @@ set(FLOTILLA_LTO OFF)
 if(FLOTILLA_PRODUCTION)
   add_compile_definitions(FLOTILLA_PRODUCTION)
   add_compile_options(-g) # a core dump from a user's node must be readable
-  # The programs must not depend on the directory of the build (decision 222). With DWARF 5, the assembler of Debian 12
+  # The programs must not depend on the directory of the build (decision 67). With DWARF 5, the assembler of Debian 12
   # records it in objects that also have LTO code, in spite of the maps. LTO compiles while it links, so both steps need them.
   set(reproducible -gdwarf-4 -ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -ffile-prefix-map=${CMAKE_BINARY_DIR}=.)
   add_compile_options(${reproducible} -Werror=date-time)

@@ -1,4 +1,4 @@
-# Defines the target `libraft`, which is compiled from the unmodified source of libraft 0.15 (docs/decisions/0035-libraft.md).
+# Defines the target `libraft`, which is compiled from the unmodified source of libraft 0.15 (docs/decisions/0006-libraft.md).
 # It gets the options of the whole build, so sanitizers, coverage and link-time optimization include it.
 set(FLOTILLA_LIBRAFT_DOWNLOAD ${CMAKE_BINARY_DIR}/libraft CACHE PATH "Where packaging/libraft.sh unpacks the source of libraft")
 
@@ -17,7 +17,7 @@ function(add_libraft)
   target_include_directories(libraft SYSTEM PUBLIC ${directory}/include)
   target_compile_options(libraft PRIVATE -fno-strict-aliasing -w) # Its own build has the first option. We cannot fix its warnings.
   compile_for_both(libraft)
-  if(FLOTILLA_PRODUCTION) # The programs must not depend on the place of the source (decision 222).
+  if(FLOTILLA_PRODUCTION) # The programs must not depend on the place of the source (decision 67).
     target_compile_options(libraft PUBLIC -ffile-prefix-map=${directory}=libraft)
     target_link_options(libraft PUBLIC -ffile-prefix-map=${directory}=libraft)
   endif()

@@ -1,5 +1,5 @@
 /* The generation of a data directory, with which peers recognize an outdated copy or a former directory
- * (docs/decisions/0028-the-last-copy-is-kept.md). */
+ * (docs/decisions/0014-the-last-copy-is-kept.md). */
 #ifndef PROTO_GENERATION_H
 #define PROTO_GENERATION_H
 

@@ -1,4 +1,4 @@
-/* What a protocol records with a topic, a queue or an exchange, apart from its settings (decision 169):
+/* What a protocol records with a topic, a queue or an exchange, apart from its settings (decision 41):
  *
  * - The manager is the protocol whose clients create, configure and delete the object. Its name is only
  *   compared and shown, so a node treats the object correctly even if it was built without that protocol.

@@ -1,4 +1,4 @@
-/* Hosts, cores and node ids (docs/decisions/0149-a-node-for-each-core.md).
+/* Hosts, cores and node ids (docs/decisions/0016-a-node-for-each-core.md).
  *
  * A *host* is one flotillad process. It runs one node for each of its *cores*, each on its own event loop.
  * The id of a node contains both numbers, so every layer can tell which nodes fail together, without the

@@ -1,4 +1,4 @@
-/* The table of the headers that the broker acts on or vouches for, with who may set each (decision 171). It
+/* The table of the headers that the broker acts on or vouches for, with who may set each (decision 52). It
  * is part of the stored format, so it covers every protocol, whether a build includes it or not.
  * node/service/data/admission.h applies it. All functions are pure. */
 #ifndef PROTO_RESERVED_HEADERS_H

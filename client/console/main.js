@@ -1,4 +1,4 @@
-// The web console: a client of the HTTP API, without a build step (docs/decisions/0086-http-clients-keep-the-state.md).
+// The web console: a client of the HTTP API, without a build step (docs/decisions/0062-http-clients-keep-the-state.md).
 // This file holds the navigation and selects the page. core/view.js explains how to write one.
 //
 // Invariant: data reaches the page only as text or as an encoded part of a link.

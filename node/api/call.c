@@ -213,7 +213,7 @@ static void deliver(struct async *header)
     free(call);
 }
 
-/* Aborts if a result disagrees with /openapi.json (decision 175). That document omits the parts that nodes
+/* Aborts if a result disagrees with /openapi.json (decision 61). That document omits the parts that nodes
  * run on each other, and the routes that imitate other products. */
 static void check_result(const struct api_call *call, json_t *result)
 {

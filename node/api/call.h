@@ -1,6 +1,6 @@
 /* The interface between the API and its operations. An operation gets validated JSON arguments, calls the
  * service, and ends with a status and a JSON result. It never sees a transport, so it runs unchanged for
- * HTTP, for the native protocol, for another node, and in the simulator (decision 82). */
+ * HTTP, for the native protocol, for another node, and in the simulator (decision 61). */
 #ifndef API_CALL_H
 #define API_CALL_H
 

@@ -16,7 +16,7 @@ void api_set_management(json_t *result, const struct management *m);
 bool api_management(struct api_call *call, struct management *m);
 const struct queue_setting *api_setting_list(struct api_call *call, const char *member, size_t *count);
 /* Returns true unless the call gives an existing object other values than `stored`, and then fails the call.
- * Only a protocol changes them (decision 169). */
+ * Only a protocol changes them (decision 41). */
 bool api_management_agrees(struct api_call *call, const struct management *stored);
 /* Adds the list as a map, unless it is empty. */
 void api_set_setting_list(json_t *result, const char *member, const struct queue_setting *list, size_t count);

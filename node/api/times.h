@@ -1,4 +1,4 @@
-/* Shows the fields that have the flag CLUSTER_TIME as timestamps (docs/decisions/0166-cluster-time.md). */
+/* Shows the fields that have the flag CLUSTER_TIME as timestamps (docs/decisions/0013-cluster-time.md). */
 #ifndef API_TIMES_H
 #define API_TIMES_H
 

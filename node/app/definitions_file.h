@@ -1,5 +1,5 @@
 /* Applies the file of the setting definitions-file after the start
- * (docs/decisions/0137-rabbitmq-definitions.md).
+ * (docs/decisions/0059-apply-runs-in-the-node.md).
  *
  * The cluster remembers the digests of the last files that it has applied, so a restart or another node with
  * the same file changes nothing. The node serves clients meanwhile, and reports a problem while it repeats an

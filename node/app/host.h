@@ -1,4 +1,4 @@
-/* A host: the nodes of one process, one for each core (docs/decisions/0149-a-node-for-each-core.md).
+/* A host: the nodes of one process, one for each core (docs/decisions/0016-a-node-for-each-core.md).
  *
  * The host starts core 0, and then runs every core that core 0 knows as a member of the cluster. It creates
  * their directories, derives their configurations, and stops a core that the cluster has removed. It creates

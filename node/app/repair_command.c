@@ -238,7 +238,7 @@ static int accept_restored_copy(struct repair_run *r)
     return 0;
 }
 
-/* The mark on the metadata replica keeps all others closed until they are marked too (decision 28). Nothing
+/* The mark on the metadata replica keeps all others closed until they are marked too (decision 14). Nothing
  * could repair the only voter of the metadata log, and no empty directory can have taken its place. */
 static int accept_former_directory(struct repair_run *r)
 {

@@ -1,7 +1,7 @@
 /* The operator's commands on the data directory of a stopped node: flotillad --force-bootstrap,
  * --force-recover, --discard-stopped-replicas, --accept-restored-copy,
- * --accept-former-directory (decision 28) and
- * --drop-doubtful-writes (decision 2).
+ * --accept-former-directory (decision 14) and
+ * --drop-doubtful-writes (decision 7).
  *
  * Each command records the operator's decision in the data directory and exits; the node acts on it at its
  * next start. The commands do not start the node, so a flag that is left in a service's command line cannot

@@ -1,4 +1,4 @@
-/* Decides whether a node repeats a failed request (decision 189), and how long it pauses before that. */
+/* Decides whether a node repeats a failed request (decision 28), and how long it pauses before that. */
 #ifndef BASE_RETRY_H
 #define BASE_RETRY_H
 

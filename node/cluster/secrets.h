@@ -1,5 +1,5 @@
 /* The secrets in the cluster metadata: webhook and callback secrets, webhook URLs with a token, and access
- * keys (docs/decisions/0123-encrypted-secrets.md).
+ * keys (docs/decisions/0057-encrypted-secrets.md).
  *
  * Each node publishes the ids of its keys in its record. Once all nodes have a key, the controller makes it
  * the cluster's key, and encrypts the stored secrets with it. Every node then erases the older part of its

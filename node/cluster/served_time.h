@@ -1,6 +1,6 @@
 /* *Served time* is a stopwatch that runs only while the cluster can serve all of its clients. Rules that
  * remove something for inactivity measure with it, because a client that cannot get through is not inactive
- * (decision 163).
+ * (decision 35).
  *
  * Each node has its own, which starts at 0. It stands still while this node is stalled or knows no
  * controller, and while any other node is frozen or unreachable, because clients may be waiting there. */

@@ -1,4 +1,4 @@
-/* Divides the settings of a host among its cores (docs/decisions/0152-what-cores-share.md). */
+/* Divides the settings of a host among its cores (docs/decisions/0016-a-node-for-each-core.md). */
 #ifndef CONFIG_CORE_BUDGET_H
 #define CONFIG_CORE_BUDGET_H
 

@@ -1,5 +1,5 @@
 /* Chooses the number of a host's cores, and derives the configuration of each core
- * (docs/decisions/0149-a-node-for-each-core.md). All functions take the host's complete configuration. */
+ * (docs/decisions/0016-a-node-for-each-core.md). All functions take the host's complete configuration. */
 #ifndef CONFIG_CORES_H
 #define CONFIG_CORES_H
 

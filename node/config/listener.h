@@ -3,7 +3,7 @@
  * A listener has a protocol, an address that the node binds, and an address that the node advertises to
  * clients. Its name stands for the network from which clients reach it, such as "inside" or "outside". A
  * response that contains addresses of nodes uses, for each node, the listener with the same name and protocol
- * as the one that accepted the connection (docs/decisions/0033-one-data-path.md).
+ * as the one that accepted the connection (docs/decisions/0040-one-service-for-all-protocols.md).
  *
  * Invariants of a resolved list (config_listeners in config.h): no two listeners have both the same name and
  * the same protocol, no two bind the same port on the same address, and at least one is native. */

@@ -65,7 +65,7 @@ void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
     derive(&c->peer_queue_bytes, at_most(total / 8, 64 * MIB));
 
     /* These apply to one partition. With more than 2 MiB, a buffer leaves the CPU cache before it is reused
-     * (decision 70). */
+     * (decision 25). */
     derive(&c->cache_bytes, at_most(total / 256, 2 * MIB));
     derive(&c->entry_memory_bytes, at_most(total / 256, 2 * MIB));
 }

@@ -1,4 +1,4 @@
-/* Divides the setting memory-bytes among the users of a node's memory (decision 70).
+/* Divides the setting memory-bytes among the users of a node's memory (decision 25).
  *
  * Each part enforces its own limit, by eviction or by back-pressure. No part borrows from another, so the
  * behavior of one under load does not depend on the rest. */

@@ -1,5 +1,5 @@
 /* The rules for the security settings: the defaults that depend on other settings, the combinations that are
- * rejected, and the ports that need `insecure: true` (docs/decisions/0042-tls-and-peer-credentials.md).
+ * rejected, and the ports that need `insecure: true` (docs/decisions/0053-secure-by-default.md).
  *
  * Invariant: unless `insecure` is set, a configuration that passes binds every port to loopback or secures it
  * fully. These functions check only the settings; the modules that read the files check their content. */

@@ -75,7 +75,7 @@ bool raft_group_take_image(struct raft_group *g, struct raft_group_image *image)
         log_last_index(g->log) != libraft_last_index(g->libraft))
         return false;
     if (g->callbacks->kept_index != NULL && g->callbacks->kept_index(g->data) < log_first_index(g->log))
-        return false; /* The leader is restoring entries that it deleted on a full disk (decision 183). */
+        return false; /* The leader is restoring entries that it deleted on a full disk (decision 36). */
     journal_get(g->consensus->options.journal, g->id, &state);
     *image = (struct raft_group_image){.term = raft_group_term(g),
                                        .first_index = log_first_index(g->log),

@@ -2,7 +2,7 @@
  *
  * A new leader appends a barrier, an entry without data. It is ready once the barrier is applied: all entries
  * of earlier terms are then committed and applied too (thesis 3.6.2), and it may serve proposals and reads.
- * After a loss of records, it first commits a skip too (decision 179).
+ * After a loss of records, it first commits a skip too (decision 15).
  *
  * Invariants: `is_ready` implies a nonzero `barrier_index`, which implies a nonzero `term`. These fields
  * follow libraft's state in raft_group_advance, so inside a libraft callback they may still describe the old

@@ -1,6 +1,6 @@
 /* The interface to libraft 0.15. `struct libraft` is one libraft instance together with the disk, network and
  * state machine adapters that it runs on. Each Raft group owns one. Only the libraft_* files and libraft/ see
- * libraft's own types (decision 35).
+ * libraft's own types (decision 6).
  *
  * Invariants:
  *  - libraft has no state callback and must not be re-entered. Every operation below that runs libraft must

@@ -1,12 +1,12 @@
 /* Commits that do not wait for the leader's disk. An entry is committed once a majority has stored it, even
  * if that majority excludes the leader (Ongaro, "Consensus: Bridging Theory and Practice", 10.2.1). A short
- * stall of the leader's disk therefore does not delay producers. Decision 35 explains the consequences.
+ * stall of the leader's disk therefore does not delay producers. Decision 6 explains the consequences.
  *
  * Likewise, a follower with a slow disk applies committed entries before it has stored them, if its node acts
- * on them (decision 118). So does one with a full disk, because such an entry may delete a topic. It still
+ * on them (decision 11). So does one with a full disk, because such an entry may delete a topic. It still
  * acknowledges only durable entries (guard G1).
  *
- * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 78). */
+ * During a move between two cores of a host, a commit also needs a majority of the hosts (decision 18). */
 #include "node/consensus/libraft_instance.h"
 #include "node/env/sabotage.h"
 #include "proto/node_id.h"

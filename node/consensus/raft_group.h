@@ -219,7 +219,7 @@ bool raft_group_joined(const struct raft_group *g);
 /* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `text`
  * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *text, size_t size);
-/* Returns a missing voter for which this replica waits because of a doubtful last write (decision 2),
+/* Returns a missing voter for which this replica waits because of a doubtful last write (decision 7),
  * although a majority responds. Otherwise returns 0. */
 uint32_t raft_group_awaited_voter(const struct raft_group *g);
 

@@ -1,4 +1,4 @@
-/* Detects a leader whose log conflicts with this replica's committed entries (decision 28). Such a conflict
+/* Detects a leader whose log conflicts with this replica's committed entries (decision 14). Such a conflict
  * is called a contradiction.
  *
  * Raft rules it out as long as a majority of disks keeps its data (thesis 3.6: Leader Completeness and Log

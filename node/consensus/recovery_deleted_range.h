@@ -1,6 +1,6 @@
 /* A follower that waits for disk space stores no further entries, so it would never reach the one that lets
  * it delete. It therefore asks the leader where its log starts, and discards what the leader has deleted
- * (decision 51). The request needs no write, and works in any term and during a catch-up.
+ * (decision 4). The request needs no write, and works in any term and during a catch-up.
  *
  * Invariant: acknowledged entries are discarded only if the leader has deleted all of them. The replica then
  * counts as corrupt until it has caught up (recovery_repair.h). */

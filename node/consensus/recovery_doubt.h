@@ -1,4 +1,4 @@
-/* A replica whose log may have had a longer tail, which it may have acknowledged (decision 2). Either its
+/* A replica whose log may have had a longer tail, which it may have acknowledged (decision 7). Either its
  * last write is invalid, and it cannot tell a torn write from corruption. Or its tail is certainly lost, and
  * it is also corrupt with an unknown end (recovery_repair.h). The journal has the bounds
  * (journal/journal_doubt.h).

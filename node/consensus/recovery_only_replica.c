@@ -1,6 +1,6 @@
 /* Recovery of a Raft group's only replica whose log was truncated, because the operator has given up its tail
  * (recovery_patch.h), or is marked as corrupt for another reason. It continues with the entries that remain.
- * A possible loss in the WAL becomes such a tail first (decision 69).
+ * A possible loss in the WAL becomes such a tail first (decision 1).
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost

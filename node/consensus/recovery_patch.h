@@ -1,4 +1,4 @@
-/* Fills the holes of a replica's log (storage/log/log_holes.h, decision 184).
+/* Fills the holes of a replica's log (storage/log/log_holes.h, decision 8).
  *
  * An attempt takes each entry from libraft's memory, or else from the first replica that has it. Meanwhile
  * the replica keeps its role, unless it needs the entries to start: then it stays *stopped*

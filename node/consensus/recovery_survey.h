@@ -1,4 +1,4 @@
-/* Elections that need a response from every replica, not from a majority (decision 28). The replica polls its
+/* Elections that need a response from every replica, not from a majority (decision 14). The replica polls its
  * peers and keeps their reports in `struct follower`.
  *
  * Bootstrap: a majority of empty nodes is either a new cluster or one that has lost those disks. An empty

@@ -1,5 +1,5 @@
 /* A takeover continues a Raft group whose majority is lost for good: one replica makes itself the only voter
- * (decision 81). The cluster layer freezes the surviving replicas, compares their logs and chooses that
+ * (decision 14). The cluster layer freezes the surviving replicas, compares their logs and chooses that
  * replica. raft_group.h has the interface.
  *
  * Invariants:

@@ -4,7 +4,7 @@
  * A leader that was empty when it was elected bootstraps the cluster: all nodes were empty
  * (recovery_survey.c), so nothing had been committed. A follower that has not acknowledged anything to that
  * leader is a bootstrap member and has lost nothing; the leader sets `founding` in its messages to it. Any
- * other uninitialized replica that receives entries is wiped. It is marked as corrupt (decision 15) before it
+ * other uninitialized replica that receives entries is wiped. It is marked as corrupt (decision 9) before it
  * stores them, and stays so across restarts until it is up to date. No node is marked before there is a
  * majority of bootstrap members, so replicas that crash together during bootstrap cannot deadlock.
  *

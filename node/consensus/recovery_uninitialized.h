@@ -1,5 +1,5 @@
 /* An uninitialized replica is an empty replica on an empty node. It is either a bootstrap member of a new
- * cluster or a wiped replica, whose disk was replaced. Only a leader can distinguish the two (decision 15).
+ * cluster or a wiped replica, whose disk was replaced. Only a leader can distinguish the two (decision 9).
  * recovery_uninitialized.c describes the protocol, and raft_group_states.h the states. The leader's part of
  * the state is in `struct follower`.
  *

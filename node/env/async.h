@@ -1,4 +1,4 @@
-/* The header of an asynchronous request, and the contract that all requests share (decision 174).
+/* The header of an asynchronous request, and the contract that all requests share (decision 68).
  *
  *   IDLE --submit--> PENDING --------------------> IDLE, and the callback runs
  *                       +-----> COMPLETING -----^
@@ -114,7 +114,7 @@ static inline bool async_is_completing(const struct async *a)
     return a->state == ASYNC_COMPLETING;
 }
 
-/* The simulator checks that every request gets an answer (decision 189). A request without this header calls
+/* The simulator checks that every request gets an answer (decision 28). A request without this header calls
  * these two itself. `request` only identifies it, and a second end has no effect. */
 #define async_watch_begin(env, request) async_watch(env, request, __FILE__)
 #define async_watch_end(env, request)   async_watch(env, request, NULL)

@@ -1,5 +1,5 @@
 /* The number of event loops among which a host divides its threads, its descriptors and the disk's bandwidth
- * (docs/decisions/0152-what-cores-share.md). */
+ * (docs/decisions/0016-a-node-for-each-core.md). */
 #ifndef ENV_CORE_COUNT_H
 #define ENV_CORE_COUNT_H
 

@@ -1,5 +1,5 @@
 /* Limits the memory of worker jobs that expand data from clients, by decompressing or parsing it
- * (decision 121).
+ * (decision 25).
  *
  * The size of the expansion is known only afterwards. A job therefore first runs with a small limit, beside a
  * few others. If it reaches that limit, it waits for its turn among the large jobs and runs again without

@@ -1,5 +1,5 @@
 /* Group commit among the cores of a host: one sync of a file covers the writes of all that wait for it
- * (decision 153).
+ * (decision 1).
  *
  * The first worker that needs a sync runs it, and the others sleep until it has ended. If the next sync began
  * immediately, the cores that this one has released would miss it, and the cores would split into two groups

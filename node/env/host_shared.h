@@ -1,4 +1,4 @@
-/* The objects that the cores of a host share (docs/decisions/0149-a-node-for-each-core.md).
+/* The objects that the cores of a host share (docs/decisions/0016-a-node-for-each-core.md).
  *
  * app/host_shared.c creates them before the first node starts, and destroys them after the last has stopped.
  * The members do not change in between. Each object has its own lock, and never blocks a loop until another

@@ -1,4 +1,4 @@
-/* Divides a number of places for worker jobs among their owners (decision 193). costly_job.h and
+/* Divides a number of places for worker jobs among their owners (decision 27). costly_job.h and
  * decode_pool.h are its two interfaces.
  *
  * Waiting owners take turns (turn_queue.h). A running job cannot be interrupted, so the last places are

@@ -1,4 +1,4 @@
-/* The table of all limits on tables and pools (decision 188). docs/reference/limits.md, the metrics, the
+/* The table of all limits on tables and pools (decision 28). docs/reference/limits.md, the metrics, the
  * alert limit_near and the simulator's tiny values follow from it. limit_usage.h has the functions that
  * enforce a limit. The largest size of one field or request is not a row, because nothing accumulates there.
  *

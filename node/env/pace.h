@@ -1,4 +1,4 @@
-/* Divides the event loop's time among the costly work that clients cause (decision 120).
+/* Divides the event loop's time among the costly work that clients cause (decision 27).
  *
  * A cost is an estimate in nanoseconds, computed from sizes and counts, so the simulator yields at the same
  * points as a real node. All work of one loop iteration shares PACE_ITERATION_COST. Beyond it, each activity

@@ -1,5 +1,5 @@
 /* The monitor gives every node the figures of all nodes, an hour of the cluster's traffic, the alerts and the
- * events (docs/reference/alerts.md, docs/decisions/0087-every-node-monitors.md).
+ * events (docs/reference/alerts.md, docs/decisions/0020-every-node-monitors.md).
  *
  *   observer.c --report--> monitor.c of every node --> history.c, and through objects.c series.c
  *                                                  --> alert_table.c --> events/ --> event_writer.c

@@ -1,6 +1,6 @@
 /* Decides about the entries that no replica can read (consensus/lost_entries.h). Those that cost nothing are
  * given up immediately. The others become a loss in the cluster metadata, and stay a hole until an operator
- * accepts it (decision 184). This header is private to the partition module. */
+ * accepts it (decision 8). This header is private to the partition module. */
 #ifndef PARTITION_GIVE_UP_H
 #define PARTITION_GIVE_UP_H
 

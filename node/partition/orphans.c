@@ -1,4 +1,4 @@
-/* Aborts transactions that a recovery from a lost majority has left open for good (decision 81): the
+/* Aborts transactions that a recovery from a lost majority has left open for good (decision 14): the
  * partition has lost the marker, or the coordinator has lost the transaction.
  *
  * A partition cannot tell such a transaction from one that is still running. It therefore waits until any

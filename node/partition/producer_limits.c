@@ -1,4 +1,4 @@
-/* Limits the memory of the producer tables (decision 26).
+/* Limits the memory of the producer tables (decision 29).
  *
  * Only a partition's leader enforces the limits. It rejects new producers while a limit is reached, and it
  * proposes the expiry of idle producers to the partition's log. Followers apply the committed commands, so

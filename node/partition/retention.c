@@ -2,7 +2,7 @@
  * topic's limits and DeleteRecords requests.
  *
  * The leader chooses the new start offset, based on the cluster's time and its own segments, and commits it
- * to the partition's log (decision 20). Every later leader therefore starts at the same offset or a
+ * to the partition's log (decision 3). Every later leader therefore starts at the same offset or a
  * higher one. After applying the entry, each replica deletes the segments below that offset that its snapshot
  * covers.
  *
@@ -12,7 +12,7 @@
  *
  * The partition's queues hold the records that they have not settled (partition_extension.held_offset).
  * Retention by age stops there, but size limits and DeleteRecords do not. A queue's private topic has no
- * limits, and is trimmed to the held offset instead (decision 51). */
+ * limits, and is trimmed to the held offset instead (decision 4). */
 #include "node/cluster/clock/timestamps.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_cleaning.h"

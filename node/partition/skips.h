@@ -1,4 +1,4 @@
-/* The offsets that a partition has skipped after losses of records (decision 179). They have no records, so
+/* The offsets that a partition has skipped after losses of records (decision 15). They have no records, so
  * no count may include them. Each replica derives them from the committed skips (proto/batch.h) and the
  * accepted losses (lost_offsets.h), and keeps them in its snapshot, also below the log start offset. */
 #ifndef PARTITION_SKIPS_H

@@ -1,5 +1,5 @@
 /* Validates a client's batch and converts it into the batch to store. Header fields are not trusted if they
- * can be derived from the records (decision 26):
+ * can be derived from the records (decision 29):
  *
  * - The records are decompressed and parsed, and each timestamp is checked against the topic's limits.
  * - The header's maximum timestamp is set from the records, and all attributes except the codec and the

@@ -1,4 +1,4 @@
-/* Orders the data between nodes after the changes of the access rules that preceded it (decision 196).
+/* Orders the data between nodes after the changes of the access rules that preceded it (decision 56).
  *
  * The required version is a logical clock (Lamport, 1978): the highest metadata version with a change of the
  * rules that this node has applied or has received from a peer. Each link carries it ahead of the next frame.

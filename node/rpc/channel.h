@@ -1,5 +1,5 @@
 /* A channel adds flow control and the detection of loss to the messages of one frame type
- * (docs/decisions/0036-rpc-is-a-layer.md).
+ * (docs/decisions/0012-links-between-nodes.md).
  *
  * Between two resets, frames arrive in order and without gaps. If a frame may have been lost, both nodes get
  * a reset and must send their state again. A window limits the bytes that can be ahead of Raft's messages on

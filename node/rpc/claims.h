@@ -1,4 +1,4 @@
-/* Decides which process may use a member's id (docs/decisions/0076-address-book.md).
+/* Decides which process may use a member's id (docs/decisions/0017-joins-and-addresses.md).
  *
  * The id belongs to the member's data directory. A founder that starts empty passes no join, so each peer
  * checks its claim in the handshake. A process then passes through these states (claims.c):

@@ -1,5 +1,5 @@
 /* Separates clusters that were founded independently under one cluster id
- * (docs/decisions/0028-the-last-copy-is-kept.md). They use the same node ids, terms and Raft group ids, so a
+ * (docs/decisions/0014-the-last-copy-is-kept.md). They use the same node ids, terms and Raft group ids, so a
  * link between them would let one stop or overwrite the replicas of the other.
  *
  * Each cluster has a random *founding id*. Nodes with different ones have no link, and neither changes its

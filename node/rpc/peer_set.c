@@ -1,4 +1,4 @@
-/* The set of peers and their addresses (docs/decisions/0076-address-book.md).
+/* The set of peers and their addresses (docs/decisions/0017-joins-and-addresses.md).
  *
  * A node that has moved announces its new address in HELLO. That address only becomes the peer's fallback: it
  * replaces the known one after the known one has failed and a link to the fallback has come up. A second

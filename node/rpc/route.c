@@ -1,5 +1,5 @@
 /* Chooses between the direct connection to a peer and a tunnel through a third node
- * (docs/decisions/0117-failed-links-are-relayed.md).
+ * (docs/decisions/0012-links-between-nodes.md).
  *
  * Leaving. While a link is down or does not respond, a few other nodes pass an echo request to the peer. A
  * response shows that the peer runs and that the network is at fault, and the link then moves into a tunnel.

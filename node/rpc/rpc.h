@@ -12,11 +12,11 @@
  *   requests   matched with a response, with a timeout and with flow control on both nodes
  *
  * Connections may use TLS 1.3, with certificates of the cluster's CA or with a shared secret (enum
- * peer_security, docs/decisions/0042-tls-and-peer-credentials.md).
+ * peer_security, docs/decisions/0053-secure-by-default.md).
  *
  * If the direct connection fails while a third node reaches both ends, the link moves into a tunnel through
  * that node, with the same TLS and handshake. Observers see it go down and come up. It later returns to the
- * direct path without an event or a lost frame (docs/decisions/0117-failed-links-are-relayed.md).
+ * direct path without an event or a lost frame (docs/decisions/0012-links-between-nodes.md).
  *
  * Invariants:
  * - Frames to one peer arrive in the order in which they were sent, but any of them may be lost.

@@ -1,5 +1,5 @@
 /* A tunnel is a byte stream between two nodes, carried in FRAME_PEER_TUNNEL messages on their direct links
- * with a third node, the relay (docs/decisions/0117-failed-links-are-relayed.md):
+ * with a third node, the relay (docs/decisions/0012-links-between-nodes.md):
  *
  *   source --link--> relay --link--> target
  *

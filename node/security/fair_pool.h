@@ -7,7 +7,7 @@
  *    fair_pool ---> one account per user, while it has a hold <--- fair_hold, embedded in its owner
  *
  * What a user holds in a pool of bytes also counts against the limit user_bytes, under the same rule, so that
- * it cannot fill all pools together (decision 191).
+ * it cannot fill all pools together (decision 26).
  *
  * An owner either asks before it takes, and rejects the request (fair_pool_take), or counts what it has
  * already, and applies back-pressure (fair_hold_must_wait). All functions run on the event loop. */

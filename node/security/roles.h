@@ -1,5 +1,5 @@
 /* The names of roles, lists of such names, and the built-in roles. acl_table.h evaluates roles, and
- * docs/decisions/0197-roles-are-acls.md explains the model. */
+ * docs/decisions/0055-roles-and-delegation.md explains the model. */
 #ifndef SECURITY_ROLES_H
 #define SECURITY_ROLES_H
 

@@ -1,5 +1,5 @@
 /* The keys of secrets-key-file, which encrypt the secrets in the cluster metadata
- * (docs/decisions/0123-encrypted-secrets.md).
+ * (docs/decisions/0057-encrypted-secrets.md).
  *
  * The cipher is OpenSSL's AES-SIV (RFC 5297). It is deterministic, so the retry of a change has the same
  * bytes. A ciphertext is bound to its owner: copied to another queue or access key, it cannot be decrypted.

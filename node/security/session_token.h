@@ -1,5 +1,5 @@
 /* The value of the console's session cookie: a statement about a login, signed with Ed25519 (RFC 8032) by the
- * node that has checked the login (docs/decisions/0133-console-sessions.md). This module uses no I/O or
+ * node that has checked the login (docs/decisions/0063-the-console.md). This module uses no I/O or
  * clock.
  */
 #ifndef SECURITY_SESSION_TOKEN_H

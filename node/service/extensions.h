@@ -1,4 +1,4 @@
-/* The only calls from the service up into a frontend (decision 173). A frontend sets its extension before the
+/* The only calls from the service up into a frontend (decision 42). A frontend sets its extension before the
  * node's first loop iteration, whether or not it has a listener. An extension is NULL if its protocol is not
  * built. */
 #ifndef SERVICE_EXTENSIONS_H

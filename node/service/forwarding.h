@@ -1,5 +1,5 @@
 /* Decides whether a definition may still pass messages on for its author (node/session/author.h, decision
- * 196).
+ * 56).
  *
  * Other users may depend on a step inside the cluster. It therefore stops only while it would carry a message
  * from where its author may not read to where it may. A delivery to an endpoint of the author stops as soon

@@ -1,4 +1,4 @@
-/* Limits what a reader can do to another user's topic with the setting `hold` (decision 195). */
+/* Limits what a reader can do to another user's topic with the setting `hold` (decision 39). */
 #ifndef SERVICE_HOLDS_H
 #define SERVICE_HOLDS_H
 

@@ -82,7 +82,7 @@ static void on_caught_up(struct cluster_op *op)
         finish_all(&gate->confirming, 0);
 }
 
-/* A node whose disk has stalled may reach the controller, and still get no lease (decision 118). ReadIndex
+/* A node whose disk has stalled may reach the controller, and still get no lease (decision 11). ReadIndex
  * gives the same guarantee, for one round trip. */
 static void ask_controller(struct name_gate *gate)
 {

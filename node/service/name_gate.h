@@ -1,5 +1,5 @@
 /* The gate that a request passes before it resolves a name. A request that has passed sees every change of
- * definitions that completed before it arrived, on any node (decision 112).
+ * definitions that completed before it arrived, on any node (decision 34).
  *
  * The gate is open while the node holds its routing lease, and passing it then costs one read of the clock.
  * Otherwise the request waits as long as its `name_need` allows. Handlers do not call the gate. The code that

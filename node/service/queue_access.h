@@ -1,7 +1,7 @@
 /* Authorization for queues and exchanges. It maps a virtual host and a name to the resource name that ACLs
  * use (docs/reference/permissions.md).
  *
- * The right to read a queue depends on its sources too (decision 196). A user needs `read` on each topic and
+ * The right to read a queue depends on its sources too (decision 56). A user needs `read` on each topic and
  * exchange to which it has itself attached or bound the queue, and on the exchange of a named subscription. A
  * rule that denies a topic covers all of its queues. */
 #ifndef SERVICE_QUEUE_ACCESS_H

@@ -1,5 +1,5 @@
 /* Requests to the other cores of this host, which are this node's *siblings*. They let any core speak for the
- * host (docs/decisions/0151-operators-see-hosts.md).
+ * host (docs/decisions/0016-a-node-for-each-core.md).
  *
  * The requests use the links between nodes, so the cores share no state for them, and a stuck core causes a
  * timeout instead of blocking a loop. The core that serves the client checks the rights. */

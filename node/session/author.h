@@ -1,5 +1,5 @@
 /* The author of a definition is the client that has set it up, such as a binding or a webhook. The metadata
- * stores it, so that its rights can be checked for as long as the definition has an effect (decision 196). */
+ * stores it, so that its rights can be checked for as long as the definition has an effect (decision 56). */
 #ifndef SESSION_AUTHOR_H
 #define SESSION_AUTHOR_H
 

@@ -1,5 +1,5 @@
 /* The limits that apply to a host as a whole, however a client's connections are spread over its cores
- * (docs/decisions/0152-what-cores-share.md). A host with one core has no such object.
+ * (docs/decisions/0016-a-node-for-each-core.md). A host with one core has no such object.
  *
  * Any thread may call these functions. No lock is held for longer than a lookup, except that of hashing,
  * which only workers take. */

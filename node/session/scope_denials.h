@@ -1,4 +1,4 @@
-/* A deny rule whose user is Scope:SCOPE applies to a whole team (decision 198). The ACL table applies it to
+/* A deny rule whose user is Scope:SCOPE applies to a whole team (decision 55). The ACL table applies it to
  * each request of the scope's users and delegates, like any other deny rule.
  *
  * This module serves the definitions that carry messages on, for which such a rule means more than a user's

@@ -1,4 +1,4 @@
-/* The reserve of free space on the data directory's disk (decision 51). Acknowledgements, snapshots
+/* The reserve of free space on the data directory's disk (decision 4). Acknowledgements, snapshots
  * and deletions are writes too, so records must stop before the disk is full. This module only measures the
  * space; the partitions reject the records.
  *

@@ -1,5 +1,5 @@
 /* The node's rate limit for background I/O: replica catch-up, scrubbing, and fetches that miss the page
- * cache. See docs/decisions/0037-one-throttle.md.
+ * cache. See docs/decisions/0005-one-throttle.md.
  *
  * There are two priorities, each a leaky bucket with a FIFO queue. A request adds its bytes to the bucket's
  * debt when it is admitted, and the debt drains at the rate of its priority:

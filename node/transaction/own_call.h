@@ -1,4 +1,4 @@
-/* The calls of a node that is a transactional producer itself (decision 156). They reach the coordinator on
+/* The calls of a node that is a transactional producer itself (decision 37). They reach the coordinator on
  * any node, and are repeated across its elections. Only version 2 of the protocol is used. */
 #ifndef TRANSACTION_OWN_CALL_H
 #define TRANSACTION_OWN_CALL_H

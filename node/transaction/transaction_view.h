@@ -10,7 +10,7 @@ enum { TRANSACTIONAL_ID_MAX = 1024 }; /* Limit on the length of a transactional 
 
 /* Returns false if the id is NULL, empty or too long. */
 bool transactional_id_is_valid(const char *id);
-/* The ids with this prefix belong to the nodes (decision 156). No client may write with one. */
+/* The ids with this prefix belong to the nodes (decision 37). No client may write with one. */
 #define OWN_TRANSACTIONAL_ID_PREFIX "__queues-"
 bool transactional_id_is_own(const char *id); /* Accepts NULL. */
 

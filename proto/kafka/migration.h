@@ -1,5 +1,5 @@
 /* The contract between the nodes and `flotilla migrate`, which copies topics from Kafka at their offsets
- * (decision 141).
+ * (decision 60).
  *
  * A topic that is created with MIGRATION_SETTING accepts only copies, and suspends retention and compaction.
  * A copy is a batch without a producer id whose base offset is the end of the log. It may have fewer records

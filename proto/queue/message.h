@@ -68,7 +68,7 @@ struct message_ref {
 };
 
 /* The messages that are sent to an attached queue, and not to its topic, are stored in the queue's inbox
- * (decision 49). Clients see them in partition 0, from this offset on. */
+ * (decision 31). Clients see them in partition 0, from this offset on. */
 #define INBOX_FIRST_OFFSET INT64_C(1000000000000000)
 
 /* The result of a delivery. The values are part of the wire formats. */

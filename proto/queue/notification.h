@@ -1,5 +1,5 @@
 /* The stored names that belong to notification exchanges. They are those of Amazon SNS, whose topics these
- * exchanges are (decision 147), and every build must read them alike. */
+ * exchanges are (decision 45), and every build must read them alike. */
 #ifndef PROTO_QUEUE_NOTIFICATION_H
 #define PROTO_QUEUE_NOTIFICATION_H
 

@@ -1,4 +1,4 @@
-/* The regular expressions with which policies select names (docs/decisions/0135-policies.md).
+/* The regular expressions with which policies select names (docs/decisions/0038-policies.md).
  *
  * They have the syntax of PCRE, and match anywhere in a name, byte by byte. Classes, groups, alternatives,
  * repetitions, anchors, \b, lookahead, lookbehind and (?i) are supported, and everything else is rejected.

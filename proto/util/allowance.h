@@ -1,4 +1,4 @@
-/* The memory that a computation on a client's data may use (decision 193). The computation counts an upper
+/* The memory that a computation on a client's data may use (decision 27). The computation counts an upper
  * estimate before it allocates, and ends early once that exceeds the limit. One thread uses it at a time. In
  * all functions, NULL is an allowance without a limit. */
 #ifndef PROTO_UTIL_ALLOWANCE_H

@@ -1,4 +1,4 @@
-/* JSON Schema (decision 107, docs/reference/schema-formats.md).
+/* JSON Schema (decision 50, docs/reference/schema-formats.md).
  *
  * The compiler translates the documents of any draft into one graph of nodes, which validation and comparison
  * share. A NULL node accepts every value. Every cycle in the graph passes through a property or an item.

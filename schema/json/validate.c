@@ -1,4 +1,4 @@
-/* Validates a value against the graph, within limits on steps and depth (decision 107). */
+/* Validates a value against the graph, within limits on steps and depth (decision 50). */
 #include "schema/json/internal.h"
 #include <math.h>
 

@@ -1,6 +1,6 @@
 """Checks that a client reads a restored topic, with the `consume` command that secure.py defines.
 
-The topic ends in skipped offsets (decision 179). The client must wait there without repeating a record or spinning, and then receive a
+The topic ends in skipped offsets (decision 15). The client must wait there without repeating a record or spinning, and then receive a
 new one. Kafka's tools must show no lag for a group that had read everything."""
 import contextlib
 import json

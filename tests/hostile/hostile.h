@@ -1,4 +1,4 @@
-/* A hostile user against a simulated node with 256 MiB of memory-bytes (decision 191).
+/* A hostile user against a simulated node with 256 MiB of memory-bytes (decision 26).
  *
  * Each file protocols/NAME.c defines `const struct hostile_protocol hostile_NAME`, and each frontend needs
  * one with the name of its folder. The build finds these files, and passes --wrap to the linker for every

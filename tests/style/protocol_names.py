@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if code below node/frontend/, including proto/, names a protocol that it does not define (decision 173).
+"""Fails if code below node/frontend/, including proto/, names a protocol that it does not define (decision 42).
 
 Identifiers, strings and paths count. Comments do not, because they cite the source of a rule.
 test_includes.sh runs this from the root of the repository.
@@ -17,7 +17,7 @@ EXEMPT = (
     # Every node must evaluate the languages in the metadata alike, whichever protocols it serves.
     "node/selector/",
     "node/security/access_policy.c",
-    # The simulator's list of deliberate defects and the table of limits (decision 188) cover all layers.
+    # The simulator's list of deliberate defects and the table of limits (decision 28) cover all layers.
     "node/env/sabotage.h",
     "node/env/limit_table.",
     # These cover all protocols: the detection of a client on the wrong port, and the stored headers.
@@ -34,7 +34,7 @@ FORMATS = {
     "proto/queue/message.h": {"amqp1"},
     "proto/queue/notification.h": {"sns", "sqs"},
     "proto/queue/obstacle.h": {"sns"},
-    # The tables of what the original brokers disagree on (decision 169), and of their defaults (decision 135).
+    # The tables of what the original brokers disagree on (decision 41), and of their defaults (decision 38).
     "proto/queue/profile.c": {"jetstream", "pulsar", "sqs"},
     "proto/queue/dependencies.c": {"jetstream", "jms", "pulsar", "sqs"},
     "proto/queue/profile.h": {"sqs"},

@@ -23,7 +23,7 @@ FOREIGN_TEXT = {
     "node/frontend/common/api/operation_match.c": (1, "Jansson quotes the input in its errors"),
     "node/security/oidc.c": (2, "the field `error` of OAuth is a code"),
 }
-# The C library's ABI has a buffer and its size (decision 212), and so have the functions that stand in for one of its calls.
+# The C library's ABI has a buffer and its size (decision 66), and so have the functions that stand in for one of its calls.
 BUFFER_USERS = (
     "client/include/", "client/api/", "client/examples/", "client/core/base/options.c",
     "client/context/profile.", "client/cli/base/connect_profile.", "client/cli/bench/load.",

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that a computation runs on a worker without an owner only where no client can multiply it
-# (docs/decisions/0193-jobs-have-owners-and-allowances.md).
+# (docs/decisions/0027-work-is-limited-by-its-cost.md).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -17,5 +17,5 @@ found=$({ grep -RnE "$unowned" --include='*.c' node; grep -RnE '\benv_work\(' no
     grep -vE "^node/($(IFS='|' && echo "${allowed[*]}"))\.c:" || true)
 [ -z "$found" ] || { printf "start a costly_job or a decode_job for the client's user instead:\n%s\n" "$found" >&2; exit 1; }
 
-# A delegate can create users, so they must not have a turn each (docs/decisions/0198-delegation.md).
+# A delegate can create users, so they must not have a turn each (docs/decisions/0055-roles-and-delegation.md).
 ! grep -RnE 'turn_owner_of\([^;,]*session(->|\.)user' node >&2 || { echo "use the session's account instead" >&2; exit 1; }

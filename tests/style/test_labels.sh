@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that no program knows the name of a label, so that none can have an effect (decision 169).
+# Checks that no program knows the name of a label, so that none can have an effect (decision 41).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

@@ -98,7 +98,7 @@ def missing_decisions(path):
     for numbers in DECISIONS.findall(path.read_text(errors="replace")):
         for number in re.findall(r"\d+", numbers):
             if not any((ROOT / "docs/decisions").glob(f"{int(number):04}-*.md")):
-                yield f"decision {number} does not exist; docs/decisions/README.md names its successor"
+                yield f"decision {number} does not exist; docs/decisions/README.md lists the records"
 
 
 def main():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the public headers follow the rules that let libflotilla keep its ABI (decision 212)."""
+"""Checks that the public headers follow the rules that let libflotilla keep its ABI (decision 66)."""
 import pathlib
 import re
 import subprocess

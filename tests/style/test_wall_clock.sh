@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that a node reads its own wall clock, which may be wrong, only where that cannot affect a message or a
 # deadline. All other code uses the cluster time for durations, and the majority's wall time for timestamps
-# (docs/decisions/0166-cluster-time.md).
+# (docs/decisions/0013-cluster-time.md).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

@@ -23,7 +23,7 @@ enum {
 
 /* Stops the node whose files will be corrupted, and waits until the other two nodes have all of its records.
  * The wait is needed because the node cannot distinguish corruption in its last second of writes from a torn
- * tail (decision 2). */
+ * tail (decision 7). */
 static void stop_corrupted_node(struct torture *t, bool planned)
 {
     struct scenario *s = t->scenario;

@@ -1,4 +1,4 @@
-// Continues on another node when the one that serves the page is lost (docs/decisions/0086-http-clients-keep-the-state.md).
+// Continues on another node when the one that serves the page is lost (docs/decisions/0062-http-clients-keep-the-state.md).
 import { session } from '../core/api.js';
 import { resource } from '../core/resource.js';
 import { chosenTheme, chooseTheme } from '../core/theme.js';

@@ -1,4 +1,4 @@
-// Turns views into elements, and keeps them up to date (docs/decisions/0129-the-console-renders-itself.md).
+// Turns views into elements, and keeps them up to date (docs/decisions/0063-the-console.md).
 //
 // How to write a page:
 //

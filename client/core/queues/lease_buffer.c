@@ -6,7 +6,7 @@
 #include "proto/util/memory.h"
 
 /* The shares of its lease that a prefetched message may wait before it is returned, and before the lease is
- * restarted for the application (docs/decisions/0092-leases.md). */
+ * restarted for the application (docs/decisions/0033-leases.md). */
 enum { RETURN_AFTER_ONE_IN = 2, RESTART_AFTER_ONE_IN = 10 };
 
 enum lease_state {

@@ -1,5 +1,5 @@
 # Replaces the outdated pods of the StatefulSet $RELEASE, one at a time and only when that costs no majority
-# (docs/decisions/0127-rollouts.md). Every step starts from the state in Kubernetes, so the script may restart at any time.
+# (docs/decisions/0064-kubernetes-rollouts.md). Every step starts from the state in Kubernetes, so the script may restart at any time.
 set -uo pipefail
 . "${0%/*}/api.sh"
 namespace=$(<$account/namespace)

@@ -232,7 +232,7 @@ static void on_altered(struct apply_task *task, int error, json_t *body)
     }
     json_t *arguments = d->kind == KIND_QUEUE ? queue_arguments(d) : json_pack("{ss}", "topic", d->name);
     uint32_t replicas = definition_number(d, "replicas");
-    /* The result is that of a creation from the same document (decision 140). */
+    /* The result is that of a creation from the same document (decision 19). */
     row_set_integer(arguments, "replicas", replicas == 2 && task->job->node_count >= 3 ? 3 : replicas);
     apply_task_call(task, "setReplicationFactor", arguments, on_step_done);
 }

@@ -1,4 +1,4 @@
-/* A job plans, applies or exports definitions for one call (docs/decisions/0134-apply-runs-in-the-node.md).
+/* A job plans, applies or exports definitions for one call (docs/decisions/0059-apply-runs-in-the-node.md).
  *
  * It passes through a list of stages. A stage is either a computation on a worker, or a series of tasks on
  * the event loop, of which several may be in flight. The job ends early after an error, a mistake in the

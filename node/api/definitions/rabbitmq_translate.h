@@ -1,5 +1,5 @@
 /* Translates RabbitMQ's definitions.json into a document of definitions, and reports what moves, what differs
- * and what is not supported (docs/decisions/0137-rabbitmq-definitions.md).
+ * and what is not supported (docs/decisions/0059-apply-runs-in-the-node.md).
  *
  * The translation is a pure function of the file, so the tool can run it without a cluster. definitions_read
  * calls it for every document in that format. */

@@ -99,7 +99,7 @@ static void add_replicas(const struct apply_job *job, struct definitions *set, s
     uint32_t given = wanted != NULL ? definition_number(wanted, "replicas") : 0, highest = 0;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
         uint32_t count = partition_target(&topic->partitions[i]).count;
-        bool is_as_given = count == given || (given == 2 && count == 3); /* See decision 140. */
+        bool is_as_given = count == given || (given == 2 && count == 3); /* See decision 19. */
         if (!is_as_given && partition_declared_factor(&topic->partitions[i]) > highest)
             highest = partition_declared_factor(&topic->partitions[i]);
     }

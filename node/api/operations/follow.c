@@ -1,5 +1,5 @@
 /* The operation that follows a topic as server-sent events
- * (docs/decisions/0086-http-clients-keep-the-state.md).
+ * (docs/decisions/0062-http-clients-keep-the-state.md).
  *
  * One call is one long poll. It runs on every leader of the followed partitions, and the first result with
  * records cancels the other waits. The only state between calls is the event id, which holds the next offset

@@ -1,4 +1,4 @@
-/* Decides whether a node that starts may accept writes (decision 178). The metadata cannot show a promotion
+/* Decides whether a node that starts may accept writes (decision 23). The metadata cannot show a promotion
  * that happened while the cluster was down, so each node reads the newest cut, and asks its peers meanwhile.
  * cluster/role/role.c enforces the result. All times come from env_uptime_ms, which includes a suspension. */
 #include "node/archive/backup/internal.h"

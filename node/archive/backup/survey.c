@@ -1,4 +1,4 @@
-/* Looks for signs that this cluster is a copy, whose original has written no cut since (decision 177).
+/* Looks for signs that this cluster is a copy, whose original has written no cut since (decision 23).
  *
  * One sign is that all hosts run at another place than in the newest cut. The other is a remote object that
  * this cluster cannot have uploaded. A move or a forced recovery explains one sign, so the cluster then only

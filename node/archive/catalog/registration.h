@@ -1,4 +1,4 @@
-/* The two objects through which a primary learns that it has a standby (decision 178). Only their names are
+/* The two objects through which a primary learns that it has a standby (decision 23). Only their names are
  * read, so they outlast a change of the key. They are never deleted. */
 #ifndef ARCHIVE_CATALOG_REGISTRATION_H
 #define ARCHIVE_CATALOG_REGISTRATION_H

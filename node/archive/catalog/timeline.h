@@ -1,5 +1,5 @@
 /* Converts between the times in an archive, which are those of the cluster that wrote it, and the timestamps
- * that its clients saw (docs/decisions/0166-cluster-time.md). It needs only the archive, because the cluster
+ * that its clients saw (docs/decisions/0013-cluster-time.md). It needs only the archive, because the cluster
  * that reads it has a time of its own.
  *
  * A timeline may be NULL, which means that the two have never differed. A value below 1 or after the year

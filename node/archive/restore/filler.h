@@ -46,7 +46,7 @@ typedef void (*filler_cb)(void *data, const struct fill_result *result);
  * in progress, and it may be repeated after a failure. */
 void filler_fill(struct filler *f, const struct fill_target *targets, size_t count, filler_cb cb, void *data);
 /* Completes logs that filler_fill has just filled with the same targets. It appends a configuration of the
- * voters in a much higher term, as a takeover does (decision 81), and records the hard state. All nodes
+ * voters in a much higher term, as a takeover does (decision 14), and records the hard state. All nodes
  * produce the same entry. A later filler_fill undoes it. */
 void filler_seal(struct filler *f, const struct fill_target *targets, size_t count, filler_cb cb, void *data);
 /* Like filler_seal, but needs no fill. It makes a replica with none of the archived entries, whose snapshot

@@ -89,7 +89,7 @@ int restore_open_bucket(const struct restore *r, const char *url, struct bucket 
 
 /* ---- feature levels ---- */
 
-/* The newest cut decides for the whole archive (decision 216). */
+/* The newest cut decides for the whole archive (decision 65). */
 uint32_t restore_archive_level(const struct history_req *history)
 {
     if (history->unsupported != NULL)

@@ -1,4 +1,4 @@
-/* The balancer's decisions, as a pure function (decision 78). The planner receives a description of
+/* The balancer's decisions, as a pure function (decision 18). The planner receives a description of
  * the nodes and partitions, and returns a plan: a list of new targets. It uses no I/O, clock or randomness,
  * and may run on any thread.
  *
@@ -14,7 +14,7 @@
  *   7. Even out the cores of each host. This rule includes pinned partitions.
  *   8. Even out the preferred leaders.
  *
- * No target gets two cores of one host, and a host's share is proportional to its cores (decision 150). The
+ * No target gets two cores of one host, and a host's share is proportional to its cores (decision 16). The
  * rack, `replaces` and the disk's figures are taken from core 0. Between hosts of different sizes, rules 5, 6
  * and 8 take no topic further from its own shares than rounding requires, even if the totals stay uneven.
  *

@@ -1,4 +1,4 @@
-/* The cluster time (docs/decisions/0166-cluster-time.md). */
+/* The cluster time (docs/decisions/0013-cluster-time.md). */
 #ifndef CLUSTER_CLOCK_CLUSTER_TIME_H
 #define CLUSTER_CLOCK_CLUSTER_TIME_H
 

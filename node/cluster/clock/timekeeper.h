@@ -1,4 +1,4 @@
-/* Derives the cluster time from the voters' clocks (docs/decisions/0166-cluster-time.md). Pure: the caller
+/* Derives the cluster time from the voters' clocks (docs/decisions/0013-cluster-time.md). Pure: the caller
  * passes the local readings and the voters' reports.
  *
  *   a clock            the wall clock of one host, which may be wrong and may step

@@ -1,4 +1,4 @@
-/* Converts between the two times of a cluster (docs/decisions/0166-cluster-time.md). No other code does.
+/* Converts between the two times of a cluster (docs/decisions/0013-cluster-time.md). No other code does.
  *
  *   a timestamp   is a wall time (cluster_wall_ms): records have one, and clients see it and select by it
  *   a time        is a cluster time (cluster_time_ms): durations and deadlines are measured in it

@@ -179,7 +179,7 @@ static bool add_node(struct controller_request *r, const struct matches *found)
     return controller_propose(r, METADATA_COMMAND(ADD_NODE, .add_node = &body));
 }
 
-/* All cores of the host keep their states and their replicas, which they refill as wiped ones (decision 15).
+/* All cores of the host keep their states and their replicas, which they refill as wiped ones (decision 9).
  */
 static bool readmit_node(struct controller_request *r, const struct matches *found,
                          const Flotilla__NodeRecord *node)

@@ -1,5 +1,5 @@
 /* Chooses the nodes for the replicas of new partitions. A partition never gets two cores of one host
- * (decision 150). Placement spreads each partition across racks first, then balances the replicas and
+ * (decision 16). Placement spreads each partition across racks first, then balances the replicas and
  * preferred leaders of the hosts in proportion to their cores, and then those of each host's cores. The
  * result depends only on the arguments. */
 #ifndef CLUSTER_CONTROLLER_PLACEMENT_H

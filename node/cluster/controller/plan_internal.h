@@ -14,7 +14,7 @@ struct new_partitions {
     uint32_t count;
     uint32_t replicas;
     Flotilla__ReplicaList *const *assignment; /* The nodes of each, or NULL if the controller chooses. */
-    bool wants_third;                         /* Two replicas become three if those fit (decision 140). */
+    bool wants_third;                         /* Two replicas become three if those fit (decision 19). */
     const struct topic_meta *topic;           /* NULL if the topic is new. */
 };
 

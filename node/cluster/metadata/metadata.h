@@ -94,7 +94,7 @@ struct partition_meta {
 
 /* Returns true if `replicas` lists the node. */
 bool partition_has_replica(const struct partition_meta *p, uint32_t node_id);
-/* Returns true if two replicas were declared, and the target has a *spare* third one (decision 140). */
+/* Returns true if two replicas were declared, and the target has a *spare* third one (decision 19). */
 bool partition_has_spare(const struct partition_meta *p);
 unsigned partition_declared_factor(const struct partition_meta *p);
 /* These three work with and without a move. The size of the target is the replication factor. */

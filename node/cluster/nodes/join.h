@@ -1,4 +1,4 @@
-/* The cluster's side of a join (docs/decisions/0076-address-book.md); node/app/join.h has the new node's
+/* The cluster's side of a join (docs/decisions/0017-joins-and-addresses.md); node/app/join.h has the new node's
  * side.
  *
  *   1. A member receives the request on its peer port, checks what it can, and forwards it (join.c).

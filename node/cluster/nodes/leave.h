@@ -1,4 +1,4 @@
-/* Removes nodes from the cluster (docs/decisions/0078-moves-voters-and-leaving-nodes.md).
+/* Removes nodes from the cluster (docs/decisions/0018-moves-in-single-steps.md).
  *
  *     ACTIVE --decommission--> LEAVING --no replica, no vote--> retired
  *            <-----cancel-----

@@ -1,7 +1,7 @@
 /* Keeps the metadata of a node with a slow disk current while its replica of the metadata log waits for that
  * disk, for example to follow a new controller (guard G3). The node polls the controller's version, and
  * serves from a copy of the controller's metadata if the replica does not apply that version. The copy holds
- * only committed changes, and Raft never sees it (decision 118). */
+ * only committed changes, and Raft never sees it (decision 11). */
 #include "node/cluster/nodes/metadata_copy.h"
 #include "node/cluster/common/forward.h"
 #include "node/cluster/metadata/log/metadata_log.h"

@@ -1,4 +1,4 @@
-/* Decides who should vote on the metadata (docs/decisions/0078-moves-voters-and-leaving-nodes.md). The
+/* Decides who should vote on the metadata (docs/decisions/0018-moves-in-single-steps.md). The
  * decision is a pure function of the nodes, and yields one step at a time. metadata_members.c carries the
  * steps out. */
 #ifndef CLUSTER_NODES_VOTER_PLAN_H

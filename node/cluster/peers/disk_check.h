@@ -1,4 +1,4 @@
-/* Decides whether this node's disk is far slower than those of its peers (decision 118). Pure: the caller
+/* Decides whether this node's disk is far slower than those of its peers (decision 11). Pure: the caller
  * passes the latencies, once per DISK_CHECK_INTERVAL_MS.
  *
  * All durations are counted in checks and not by a clock, so a pause of the process counts only once. */

@@ -1,5 +1,5 @@
 /* The peer table: the nodes of the cluster and their peer addresses
- * (docs/decisions/0076-address-book.md).
+ * (docs/decisions/0017-joins-and-addresses.md).
  *
  * The table starts from the address book or, without one, from the list of founders. It follows the metadata
  * and the addresses that nodes send in their handshakes, and is saved in the address book. Of two addresses

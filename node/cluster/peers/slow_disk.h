@@ -1,5 +1,5 @@
-/* Finds out whether this node's disk is far slower than those of its peers (docs/decisions/0118-a-slow-
- * disk-does-not-lead.md). */
+/* Finds out whether this node's disk is far slower than those of its peers
+ * (decision 11). */
 #ifndef CLUSTER_PEERS_SLOW_DISK_H
 #define CLUSTER_PEERS_SLOW_DISK_H
 

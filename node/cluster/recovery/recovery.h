@@ -1,5 +1,5 @@
 /* Continues a cluster without nodes that are lost for good, also if they were a majority of the metadata log
- * or of partitions (decision 81). Any survivor can run a recovery; it needs no controller.
+ * or of partitions (decision 14). Any survivor can run a recovery; it needs no controller.
  *
  * That node polls all survivors (poll.h), and derives the next step from their responses alone. It stores
  * nothing, so an interrupted recovery is simply run again. The steps are:

@@ -725,7 +725,7 @@ void cluster_erase_orphans(struct cluster *c)
 
 /* Marks the replica as wiped if the journal has no state for it. The old disk may have held the replica, so
  * it must not vote or lead until a leader has brought it up to date. A partition with a single replica has no
- * other leader. Unless this directory held it last, it waits for that one or for an operator (decision 28).
+ * other leader. Unless this directory held it last, it waits for that one or for an operator (decision 14).
  */
 static void mark_wiped(struct cluster *c, const struct partition_meta *partition)
 {

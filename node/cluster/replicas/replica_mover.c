@@ -196,7 +196,7 @@ static bool is_reported_but_for_roles(const struct led_partition *p)
            p->learners.count + promoted.count == learners.count;
 }
 
-/* Removes one of a host's two voters without waiting for the report of the promotion (decision 78). The
+/* Removes one of a host's two voters without waiting for the report of the promotion (decision 18). The
  * metadata still names every member afterwards. Returns true if the change has started. */
 static bool remove_sibling(const struct cluster *c, const struct led_partition *p)
 {

@@ -1,5 +1,5 @@
 /* A node routes messages and resolves names only under a lease on the definitions, so a request that is sent
- * after a change has completed sees that change on every node (decision 112).
+ * after a change has completed sees that change on every node (decision 34).
  *
  * The voters of the metadata log grant the leases, without the controller. Each grant names the newest
  * version of the metadata that the voter has been told to await. The holder needs recent grants from a

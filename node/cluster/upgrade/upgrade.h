@@ -1,4 +1,4 @@
-/* Raising the cluster's feature level (base/feature_level.h, decision 39).
+/* Raising the cluster's feature level (base/feature_level.h, decision 65).
  *
  * An upgrade has two phases. First every node *prepares*: it stops accepting peers that do not support the
  * new level, and records the level in its data directory, which older binaries then cannot open. Once all

@@ -6,7 +6,7 @@
  *
  * As in an accrual detector (Hayashibara et al., SRDS 2004), the limit follows the measured delays. It uses
  * the longest recent gap instead of a distribution, because stalls are rare and far from the mean
- * (docs/decisions/0119-silent-nodes-and-election-storms.md).
+ * (docs/decisions/0010-failure-detection.md).
  *
  * Invariant: a wrong verdict costs elections and retries, and never affects safety. */
 #ifndef CONSENSUS_PEERS_SUSPICION_H

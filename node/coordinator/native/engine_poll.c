@@ -135,7 +135,7 @@ static void send_assignment(struct poller *p, const struct member_assignment *sh
 
 /* Short intervals make rebalances fast. But a client that uses the interval as a timeout closes its
  * connection to a slower coordinator again and again, and so fetches without ever committing. No response
- * reaches it then, so its interval must be long from the start (decision 16). */
+ * reaches it then, so its interval must be long from the start (decision 30). */
 static uint32_t interval_ms(const struct engine_settings *settings, const struct consumer_member *m,
                             const struct engine_poll *poll)
 {

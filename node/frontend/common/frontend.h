@@ -1,4 +1,4 @@
-/* The descriptor of a protocol, which is all that code outside its folder knows about it (decision 172).
+/* The descriptor of a protocol, which is all that code outside its folder knows about it (decision 42).
  *
  * node/frontend/NAME/descriptor.c defines `const struct frontend NAME_descriptor`, and the build lists these
  * in app/frontends.h. All functions are optional, and run on the node's event loop. */

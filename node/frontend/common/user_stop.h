@@ -1,4 +1,4 @@
-/* Stops all connections of a user who is above its share of user_bytes (decision 191).
+/* Stops all connections of a user who is above its share of user_bytes (decision 26).
  *
  * The other limits let each connection have one request and one response, which is too much if a user has
  * thousands of connections. A stopped connection reads nothing, begins no request and gets no delivery. The

@@ -1,5 +1,5 @@
 /* The cluster's log of events: what has happened to nodes, leaders, groups and alerts
- * (docs/decisions/0087-every-node-monitors.md).
+ * (docs/decisions/0020-every-node-monitors.md).
  *
  *   hosts.c, leader_moves.c,  -->  drafts.c  -->  exchange.c  -->  event_log.c
  *   rebalances.c, the alerts                                       of every node

@@ -1,5 +1,5 @@
 /* Finds every stored message with a correlation id or trace id, in the whole cluster (docs/how-to/trace.md,
- * docs/decisions/0083-the-trace-index-only-excludes.md).
+ * docs/decisions/0058-message-traces.md).
  *
  *   trace.c            asks each log's leader for its messages, and all nodes for events, groups and readers
  *   node_search.c      executes one node's share of either step

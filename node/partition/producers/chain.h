@@ -1,5 +1,5 @@
 /* A chained producer is identified by a name that outlives its connection, and does not number its records
- * consecutively (decision 160). Each of its batches carries a *mark*, which is opaque to the partition, and
+ * consecutively (decision 48). Each of its batches carries a *mark*, which is opaque to the partition, and
  * names the offset of the producer's previous record. The leader appends the batch only if that is correct.
  *
  * The batch header holds both. The epoch and the last sequence number are the mark, so the producer table

@@ -1,4 +1,4 @@
-/* The producer ids with which the nodes publish to queues and run their own transactions (decision 156).
+/* The producer ids with which the nodes publish to queues and run their own transactions (decision 37).
  * They come from the cluster's counter like all others, and carry a flag by which a partition rejects
  * them in a client's batch, and counts them separately. */
 #ifndef PARTITION_PRODUCERS_OWN_ID_H

@@ -109,7 +109,7 @@ int producer_table_check(struct producer_table *t, const struct batch_header *he
                          struct producer_check *found);
 /* Returns true if the batch would overtake an earlier batch from the same connection that the producer will
  * retry. A Kafka client interprets ERR_OUT_OF_ORDER_SEQUENCE as data loss and starts a new epoch, in which it
- * stores its unacknowledged batches a second time (decision 26). */
+ * stores its unacknowledged batches a second time (decision 29). */
 bool producer_overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
                                 const struct producer_check *found);
 /* Records a proposed batch as pending. Its verdict must have been PRODUCER_APPEND or PRODUCER_FIRST.

@@ -1,4 +1,4 @@
-/* With access control, a producer counts for the user who writes with it, on every replica (decision 194).
+/* With access control, a producer counts for the user who writes with it, on every replica (decision 26).
  * Counting it for the topic's owner would not work, because one administrator often creates all topics.
  * A state entry behind the producer's first batch names that user. Another kind removes the producers of a
  * user who has lost its access, except the most recent one. The range of the removed ids expires with that

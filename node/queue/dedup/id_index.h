@@ -1,4 +1,4 @@
-/* A replica's index of the chunks of recent ids (decision 183): a log-structured merge tree (O'Neil et al.
+/* A replica's index of the chunks of recent ids (decision 36): a log-structured merge tree (O'Neil et al.
  * 1996) of runs (id_run.h). Every replica maintains it, so a new leader reads nothing, and a start only lists
  * the files. A missing or corrupt run is built again from the chunk entries in the log.
  *

@@ -1,9 +1,9 @@
 /* The replicated state of duplicate detection: the ids that a queue log has accepted within their window
- * (decision 168). The leader (dedup.h) announces the ids of a batch in an *id entry*, a state entry at the
+ * (decision 36). The leader (dedup.h) announces the ids of a batch in an *id entry*, a state entry at the
  * index before the batch. Every replica applies it, and keeps the result in its snapshot.
  *
  * Only the newest ids stay in memory. A *chunk entry* seals the oldest of them as an immutable *chunk*. The
- * log keeps that entry until the chunk expires, and the snapshot has only its position (decision 183).
+ * log keeps that entry until the chunk expires, and the snapshot has only its position (decision 36).
  *
  * This module reads no message, clock or setting, and receives no report of a removal. An id therefore ends
  * only when an id entry expires it, or when its transaction aborts. */

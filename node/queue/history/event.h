@@ -1,4 +1,4 @@
-/* The events of a message's history (docs/decisions/0083-the-trace-index-only-excludes.md), and their
+/* The events of a message's history (docs/decisions/0058-message-traces.md), and their
  * encoding (docs/reference/disk-format.md#message-history). All functions are pure. */
 #ifndef QUEUE_HISTORY_EVENT_H
 #define QUEUE_HISTORY_EVENT_H

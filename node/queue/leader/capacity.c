@@ -1,4 +1,4 @@
-/* Limits the replicated state of queues (decision 187).
+/* Limits the replicated state of queues (decision 31).
  *
  * The queues of a core share one pool of ranges, and those of a log share another. A queue may grow while it
  * is smaller than a multiple of what remains free, so it always leaves something for the others (Choudhury

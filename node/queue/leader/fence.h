@@ -1,4 +1,4 @@
-/* The leader's part in a conditional deletion (decision 162).
+/* The leader's part in a conditional deletion (decision 35).
  *
  * A check reports what the deletion would remove from this log, and can set a fence in the same step. The
  * fence keeps the report true: new messages and new uses get an error after which their senders try again. It

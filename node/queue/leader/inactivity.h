@@ -1,4 +1,4 @@
-/* Decides when one log of a queue counts as unused (decision 163). It deletes nothing.
+/* Decides when one log of a queue counts as unused (decision 35). It deletes nothing.
  *
  * The queue's consumers are replicated state. A recorded consumer that is not attached, as after an election,
  * is *absent*. It counts until it cancels, or has not returned for HOLDER_GRACE_MS. All waits are in served

@@ -1,5 +1,5 @@
 /* The line of all that wait for a message of one log: holders, with or without credit, and receives. It is
- * ordered by priority, and then by the oldest turn. dispatch.c deals the messages along it (decision 54).
+ * ordered by priority, and then by the oldest turn. dispatch.c deals the messages along it (decision 32).
  *
  * A waiter with credit gets leases. One with room gets an offer instead: the leader sets a number of messages
  * aside until the router claims them with a poll or a take, or declines. Only the number is set aside, so

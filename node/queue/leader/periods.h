@@ -1,4 +1,4 @@
-/* As in RabbitMQ, a message keeps the `ttl` that the queue's policies had when it arrived (decision 135). The
+/* As in RabbitMQ, a message keeps the `ttl` that the queue's policies had when it arrived (decision 38). The
  * state records the offset at which each value began, so a message costs nothing. A queue's own `ttl` is not
  * recorded: it applies to all messages. */
 #ifndef QUEUE_LEADER_PERIODS_H

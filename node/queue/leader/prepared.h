@@ -1,4 +1,4 @@
-/* The acknowledgements of queue transactions (decision 156). A prepared lease belongs to its transaction: it
+/* The acknowledgements of queue transactions (decision 37). A prepared lease belongs to its transaction: it
  * has no deadline, and survives its holder. The transaction's marker settles it, or ends that state. */
 #ifndef QUEUE_LEADER_PREPARED_H
 #define QUEUE_LEADER_PREPARED_H

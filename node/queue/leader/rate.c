@@ -1,5 +1,5 @@
 /* A queue has one token bucket, at the leader of its first log. With several logs, each of them borrows from
- * that lender, including the first one (decision 54).
+ * that lender, including the first one (decision 32).
  *
  * A log asks only while a consumer waits for one of its messages, and a loan lapses, so idle logs neither use
  * the rate nor save up a burst. None of this is replicated: a lost frame or an election only loses tokens. */

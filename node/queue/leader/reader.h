@@ -1,4 +1,4 @@
-/* Takes that need no commit, for clients that acknowledge nothing (decision 210).
+/* Takes that need no commit, for clients that acknowledge nothing (decision 47).
  *
  * A queue's replicated state names at most one router as its reader. The reader gets committed messages in
  * offset order before their leases are committed, and settles them by reporting its position. The leader

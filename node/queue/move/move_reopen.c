@@ -1,4 +1,4 @@
-/* Redrives into attached queues (decision 49).
+/* Redrives into attached queues (decision 31).
  *
  * A copy in the topic would reach its other readers, and one in another log would have no order with the
  * messages of its key. The queue therefore reopens the record in which the message died, and rejects the

@@ -3,7 +3,7 @@
  * changes nothing, and the caller reacts: a publisher reports a rejection, and the mover keeps the message.
  *
  * A new setting that limits what a queue takes is a row of ROUTE_RULE_TABLE, and then holds for every origin
- * (docs/decisions/0195-subscribers-decline.md). All functions run on the event loop. */
+ * (docs/decisions/0039-subscribers-decline.md). All functions run on the event loop. */
 #ifndef QUEUE_ROUTING_ROUTE_H
 #define QUEUE_ROUTING_ROUTE_H
 

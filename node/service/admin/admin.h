@@ -66,7 +66,7 @@ struct topic_spec {
     uint32_t partitions; /* 0 selects the default when creating, and keeps the count when altering. */
     uint32_t replicas;   /* 0 selects the default. Ignored when altering. */
     /* The nodes of each new partition, or none. When creating, it replaces the two numbers above, except that
-     * lists of two nodes get a third if `replicas` is 2 as well (decision 140). An invalid assignment fails
+     * lists of two nodes get a third if `replicas` is 2 as well (decision 19). An invalid assignment fails
      * with ERR_INVALID_ARGUMENT or ERR_UNSAFE. */
     const struct replica_list *assignment;
     size_t assignment_count;

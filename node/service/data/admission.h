@@ -3,7 +3,7 @@
  *
  * A header that the sender may not set is removed, so a client can always send what it has received. Only a
  * malformed number, an instruction that would not be obeyed, or a subject or a reported origin without the
- * right to it, fails the request (decision 171). The broker's own moves do not pass admission. */
+ * right to it, fails the request (decision 52). The broker's own moves do not pass admission. */
 #ifndef SERVICE_DATA_ADMISSION_H
 #define SERVICE_DATA_ADMISSION_H
 

@@ -1,7 +1,7 @@
 /* Converts the times in a sender's headers, for published messages and produced batches alike.
  *
  * HEADER_DUE arrives as a wall time, and is stored as a cluster time, because all replicas must sort the
- * delayed messages alike whatever steps they know (decision 166). HEADER_EXPIRES stands for a lifetime from
+ * delayed messages alike whatever steps they know (decision 13). HEADER_EXPIRES stands for a lifetime from
  * the greater of that number and the timestamp (struct message_facts), so it moves with that start. */
 #ifndef SERVICE_DATA_DUE_TIMES_H
 #define SERVICE_DATA_DUE_TIMES_H

@@ -20,7 +20,7 @@
 #include <stdlib.h>
 
 /* Twice the time that a change takes to complete after a failure. The wait has a limit because a partition
- * must work without a majority of the metadata log (decision 112). */
+ * must work without a majority of the metadata log (decision 34). */
 enum { COMPLETION_WAIT_MS = 3000 };
 
 static void on_produced(struct produce_req *req, int status)

@@ -1,5 +1,5 @@
 /* A queue *declines* a message of an exchange that its own settings, or its owner's quota or budget, do not
- * admit (decision 195). The publish then succeeds without it. This module has the queue's leader count such
+ * admit (decision 39). The publish then succeeds without it. This module has the queue's leader count such
  * messages under QUEUE_RULE_DECLINED. A stream has no totals, so only this node counts its messages. */
 #ifndef SERVICE_QUEUE_ROUTER_DECLINES_H
 #define SERVICE_QUEUE_ROUTER_DECLINES_H

@@ -88,7 +88,7 @@ static inline bool log_request_is_pending(const struct log_request *req)
     return req->id != 0;
 }
 
-/* ---- the rule for retries (decision 189) ---- */
+/* ---- the rule for retries (decision 28) ---- */
 
 /* Judges the error that the client has just received. A request with a deadline needs only retry_can_help.
  * Returns 0 if `req` is to be repeated, and otherwise the error to report, which log_result_text explains:

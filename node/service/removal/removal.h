@@ -1,4 +1,4 @@
-/* The one way to delete, purge or expire a queue, a topic or a subscription (decision 162). Internal to the
+/* The one way to delete, purge or expire a queue, a topic or a subscription (decision 35). Internal to the
  * service layer, whose calls check the names and the rights first. tests/style/test_entry_points.py rejects
  * code that avoids it. */
 #ifndef SERVICE_REMOVAL_REMOVAL_H

@@ -1,5 +1,5 @@
 /* Browser sessions: a login that many HTTP requests share through a signed token, so that the browser need
- * not keep the credential (docs/decisions/0133-console-sessions.md). login_with_session accepts the token.
+ * not keep the credential (docs/decisions/0063-the-console.md). login_with_session accepts the token.
  *
  * Invariants:
  * - Only a password or a token of the issuer starts a session, so a session cannot extend itself.

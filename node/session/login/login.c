@@ -282,7 +282,7 @@ bool login_is_proven(const struct login *l)
     return l->exchange != NULL && l->exchange->is_proven;
 }
 
-/* A new password does not end a session, so that passwords can be rotated without downtime (decision 45). */
+/* A new password does not end a session, so that passwords can be rotated without downtime (decision 53). */
 static void on_access_changed(struct access_observer *observer)
 {
     struct login *l = container_of(observer, struct login, observer);

@@ -45,7 +45,7 @@ size_t journal_read_max(struct env *env);
 void journal_close(struct journal *j, void (*closed)(void *data), void *data);
 
 /* A persistent flag on a Raft group: either a failure that only the operator can clear, or an operator
- * override (decision 28). The values are stored on disk. */
+ * override (decision 14). The values are stored on disk. */
 enum journal_mark {
     JOURNAL_MARK_NONE = 0,
     /* The replica must not be opened, because its committed entries conflict with a leader's. */

@@ -177,7 +177,7 @@ static void log_add_batch(struct log *log, struct log_operation *op, struct slic
     op->last_index = s->end.index - 1;
     op->written_end = s->end.position;
     tail_push(&log->tail, &before, &s->end, &header, batch);
-    /* Small appends cause large state entries too, and must not wait for the segment (decision 209). */
+    /* Small appends cause large state entries too, and must not wait for the segment (decision 1). */
     if (batch.size > SMALL_ENTRY_BYTES && !tail_at(&log->tail, log->tail.count - 1)->is_state)
         op->bulk_bytes += batch.size;
 }

@@ -1,5 +1,5 @@
 /* A *hole* is a run of entries that a log cannot read, because their bytes are corrupt, missing or in a
- * sector that returns EIO (decision 184). The entries around it stay in place. The log fills a hole with
+ * sector that returns EIO (decision 8). The entries around it stay in place. The log fills a hole with
  * batches that its owner supplies, and removes no entry by itself. Source: Alagappan et al., "Protocol-Aware
  * Recovery for Consensus-Based Storage" (FAST 2018).
  *

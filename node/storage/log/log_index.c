@@ -1,5 +1,5 @@
 /* Adds checkpoints to the index file of the active segment as it is synced, which limits both the scan after
- * a crash and the entries in memory (decision 184). */
+ * a crash and the entries in memory (decision 8). */
 #include "node/base/assert.h"
 #include "node/env/thresholds.h"
 #include "node/storage/log/log_internal.h"

@@ -1,5 +1,5 @@
 /* Frees the files of a log that is not open, because opening it needs space itself: the WAL's records must be
- * copied, indexes written and holes filled (decision 51).
+ * copied, indexes written and holes filled (decision 4).
  *
  * If another replica has deleted every entry of the log, all segments are removed, and the journal marks the
  * replica as corrupt first. Otherwise only deleted segments that the snapshot covers are removed. */

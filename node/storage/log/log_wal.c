@@ -72,7 +72,7 @@ static void store_incarnation(struct log *log)
         journal_put_incarnation(log->options.journal, log->options.raft_group_id, log->wal.next_incarnation);
 }
 
-/* Stores the next incarnation before an append has to wait for it (decision 209). */
+/* Stores the next incarnation before an append has to wait for it (decision 1). */
 static void prepare_incarnation(struct log *log)
 {
     if (!log->closing && wal_record_max(log->options.wal) > 0 &&

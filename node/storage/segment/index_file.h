@@ -1,5 +1,5 @@
 /* Reads a segment's index file: a header, and records of one size in the order of their positions (decision
- * 184). All functions block. [worker]
+ * 8). All functions block. [worker]
  *
  * Invariant: each valid record describes synced bytes of the segment. A record is therefore appended after
  * the segment's sync, and removed durably before its truncation. Any record may be lost, which costs a longer

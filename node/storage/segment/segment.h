@@ -110,7 +110,7 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit);
  * preallocated space also updates the file's metadata, which doubles the sync time on a journaling file
  * system. Writing zeros ahead spreads that cost over many small writes. */
 uint64_t segment_file_zeros(struct segment *s, uint64_t end);
-/* Evicts old data from the page cache after the range [begin, end) was synced (decision 25). About as many
+/* Evicts old data from the page cache after the range [begin, end) was synced (decision 2). About as many
  * bytes are evicted as were written, and the last few MiB of the file stay cached. */
 void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
 /* Truncates the file to `size`, appends `image` (see segment_finish_index) to the index, and closes the

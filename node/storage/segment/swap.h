@@ -1,4 +1,4 @@
-/* Replaces neighbouring segments with one new segment, atomically (docs/decisions/0060-compaction.md).
+/* Replaces neighbouring segments with one new segment, atomically (docs/decisions/0003-deletions-are-replicated.md).
  *
  *    <base>.log.new       the new batches
  *    <base>.idx.new       their index

@@ -116,7 +116,7 @@ static inline bool wal_client_is_busy(const struct wal_client *client)
 
 /* Returns how many bytes the records of one client may have in a frame, or 0 if the WAL is unavailable. */
 size_t wal_record_max(struct wal *w);
-/* Returns the higher limit for state entries, and for small entries behind a slow sync (decision 209). */
+/* Returns the higher limit for state entries, and for small entries behind a slow sync (decision 1). */
 size_t wal_backlog_max(const struct wal *w);
 /* Queues a client that is not busy for the next frame. `collect` is called in a later task. */
 void wal_submit(struct wal *w, struct wal_client *client);

@@ -1,5 +1,5 @@
 /* Decides when and how pins are released, so that the syncs follow the bytes and not the number of logs
- * (decision 207). The clock paces the checkpoints of old records, and the written bytes pace the sweep that
+ * (decision 1). The clock paces the checkpoints of old records, and the written bytes pace the sweep that
  * frees old files. Relogging follows the rewrite of TiKV's raft-engine. */
 #include "node/env/core_count.h"
 #include "node/env/sabotage.h"

@@ -1,5 +1,5 @@
 /* The file in which all cores of a host keep the files of their WALs as regions (wal_file.h), so that one
- * sync covers the frames of all (decision 153).
+ * sync covers the frames of all (decision 1).
  *
  * This module allocates the regions. The pointers are its only durable state: it reads those of every core
  * that has a directory before it changes anything, so a region is safe until its own core has replayed it. A

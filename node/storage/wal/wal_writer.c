@@ -9,7 +9,7 @@
 #include "proto/util/minmax.h"
 
 enum {
-    /* A larger append is synced in its segment, so its bytes are written only once (decision 69). */
+    /* A larger append is synced in its segment, so its bytes are written only once (decision 1). */
     RECORD_MAX_BYTES = 64 * 1024,
     RECORDS_PER_FILE_MIN = 8,
     BACKLOG_MAX_BYTES = 512 * 1024, /* Up to this much of each file stays unused. */

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """test_protocol_defaults.py BUILD_DIR: creates each kind of queue and topic through each protocol, and compares all settings that the
-node reports with the values that are stated here (decision 200). It repeats that after an operator has changed every cluster-wide default.
+node reports with the values that are stated here (decision 43). It repeats that after an operator has changed every cluster-wide default.
 
 A new setting, default or frontend fails until it is stated. A value is that of the original broker, unless a comment gives a reason."""
 import asyncio

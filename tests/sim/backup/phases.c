@@ -169,7 +169,7 @@ static void await_sweep(struct run *r, struct archive_audit *audit)
 }
 
 /* A cluster whose only node gets a new address cannot be told from a copy, so it deletes nothing until the
- * operator releases the archive (decision 177). A claim for any other reason stays, and fails the run. */
+ * operator releases the archive (decision 23). A claim for any other reason stays, and fails the run. */
 static void release_after_move(struct run *r)
 {
     const struct sim_node *controller = cluster_controller_node(&r->cluster);

@@ -317,7 +317,7 @@ static bool names_only_destroyed(const struct loss_trial *t, const Flotilla__Kno
 }
 
 /* Returns the end of the indexes that get other entries. If the loss has a wrong estimate as its end, the
- * intact batches up to the next hole move to other indexes too (decision 184). */
+ * intact batches up to the next hole move to other indexes too (decision 8). */
 static uint64_t end_of_changes(const struct loss_trial *t, const Flotilla__KnownLoss *loss)
 {
     uint64_t true_end = 0, last_end = loss->end_index;

@@ -3,7 +3,7 @@
  * A *round* chooses a Raft group, stops some of its voters, and damages the files of each. The files
  * themselves show which copies are intact (stored_log.h). Only entries that a voter's journal records as
  * durable are damaged, because the loss of later ones can look like a torn write. Damage of a log's tail or
- * of a WAL costs a replica its vote (decision 15), so it waits until the previous such damage is repaired.
+ * of a WAL costs a replica its vote (decision 9), so it waits until the previous such damage is repaired.
  *
  * The other checkers require that nothing is lost. This one adds:
  * - No loss is recorded.

@@ -355,7 +355,7 @@ static void recover(struct disaster *d)
         report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
-/* ---- the repair of one node of a healthy cluster (decision 179) ---- */
+/* ---- the repair of one node of a healthy cluster (decision 15) ---- */
 
 struct intact_logs {
     struct disaster *disaster;
@@ -436,7 +436,7 @@ static void lose_disks(struct disaster *d)
         repair_one_node(d);
 }
 
-/* ---- machines that are lost for good (decision 81) ---- */
+/* ---- machines that are lost for good (decision 14) ---- */
 
 static uint32_t survivor_mask(const struct disaster *d)
 {

@@ -116,7 +116,7 @@ enum targeted_kind { TARGETED_CORRUPTION, TARGETED_WAL, TARGETED_WIPE, TARGETED_
  * start to refill it. The lagging nodes may also be frozen, so a leader among them does not learn that it was
  * replaced.
  *
- * No other fault is injected until the cluster has had time to repair itself, because decision 15 gives no
+ * No other fault is injected until the cluster has had time to repair itself, because decision 9 gives no
  * guarantee for a second failure before then. */
 struct targeted_fault {
     struct sim_node *node; /* The victim, or NULL if no targeted fault is in progress. */

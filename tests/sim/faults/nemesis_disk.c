@@ -179,7 +179,7 @@ void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journa
 
 /* Returns true if the WAL has records of the log, while its newest entries may be only in the segment and are
  * not recorded in the journal. The replay could then restore all recorded entries, and the loss of the others
- * would look like a torn tail (decision 2). */
+ * would look like a torn tail (decision 7). */
 static bool replay_could_hide_truncation(const struct sim_node *node, uint64_t raft_group_id)
 {
     const struct journal *journal = node->node->journal;

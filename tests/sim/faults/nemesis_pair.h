@@ -1,6 +1,6 @@
 /* Corrupts two of the three replicas of a Raft group simultaneously by truncating their first segments. The
  * third replica has all entries at that moment, so no data is lost and the group must recover (decision
- * 15). */
+ * 9). */
 #ifndef SIM_FAULTS_NEMESIS_PAIR_H
 #define SIM_FAULTS_NEMESIS_PAIR_H
 

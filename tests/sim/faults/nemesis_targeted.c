@@ -124,7 +124,7 @@ static void find_fragile_move(void *data, struct sim_node *node, struct raft_gro
 }
 
 /* Returns true if the host has a replica of a Raft group that has fewer than three voters and is changing its
- * members, or one that moves between two of its cores (decision 78). Only the operator can recover such a group from the loss of a voter's data. */
+ * members, or one that moves between two of its cores (decision 18). Only the operator can recover such a group from the loss of a voter's data. */
 static bool has_fragile_move(const struct sim_node *host)
 {
     bool found = false;

@@ -1,4 +1,4 @@
-/* Checks that the cores of a host, which fail together, never count as separate copies (decision 149).
+/* Checks that the cores of a host, which fail together, never count as separate copies (decision 16).
  *
  * At all times:
  * - No partition's target has two nodes of one host.

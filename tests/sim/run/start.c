@@ -36,7 +36,7 @@ static void check_joined(void *data, struct sim_node *n, struct raft_group *g, s
 }
 
 /* Runs until every node has joined the cluster. A node that missed the bootstrap is treated as wiped until it
- * is repaired (decision 15). If faults began earlier, one more wiped replica could leave a partition without
+ * is repaired (decision 9). If faults began earlier, one more wiped replica could leave a partition without
  * a majority. */
 static void await_all_joined(struct run *r)
 {

@@ -1,5 +1,5 @@
 /* Tests the loss or rollback of two of three disks. The third node, the survivor, keeps its records and
- * reports the problem until an operator runs a repair command (decision 28). Nodes run on simulated hosts. */
+ * reports the problem until an operator runs a repair command (decision 14). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/cluster.h"

@@ -1,5 +1,5 @@
 /* Tests that followers drop written log data from the page cache, and that leaders keep it for their
- * consumers (decision 25). Nodes run on simulated hosts. */
+ * consumers (decision 2). Nodes run on simulated hosts. */
 #include "tests/unit/support/local_nodes.h"
 
 #include "tests/runner/c_test.h"

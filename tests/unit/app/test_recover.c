@@ -1,4 +1,4 @@
-/* Tests the recovery from machines that are lost for good (decision 81). Nodes run on simulated hosts. */
+/* Tests the recovery from machines that are lost for good (decision 14). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/common/context.h"

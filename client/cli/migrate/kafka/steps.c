@@ -1,4 +1,4 @@
-/* The steps `check`, `run`, `status` and `cutover` for Kafka (source.h, decision 141). */
+/* The steps `check`, `run`, `status` and `cutover` for Kafka (source.h, decision 60). */
 #include "client/cli/migrate/kafka/state.h"
 
 #include "client/cli/util/interrupt.h"

@@ -1,4 +1,4 @@
-/* The steps of a migration from RabbitMQ (docs/decisions/0142-migrating-from-rabbitmq.md). */
+/* The steps of a migration from RabbitMQ (docs/decisions/0060-migrations.md). */
 #include "client/cli/apply/apply.h"
 #include "client/cli/migrate/rabbitmq/content.h"
 #include "client/cli/migrate/rabbitmq/effective.h"

@@ -1,4 +1,4 @@
-/* The second stage of a pipe with an aggregate step (docs/decisions/0104-pipes-are-clients.md).
+/* The second stage of a pipe with an aggregate step (docs/decisions/0051-pipes-are-clients.md).
  *
  * Each assigned partition of the parts topic has an aggregator, whose state is in the same partition of the
  * state topic. The state changes only through a consumed record, and commits together with that record's

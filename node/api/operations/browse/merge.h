@@ -1,4 +1,4 @@
-/* A k-way merge of logs by timestamp, in pages (docs/decisions/0086-http-clients-keep-the-state.md).
+/* A k-way merge of logs by timestamp, in pages (docs/decisions/0062-http-clients-keep-the-state.md).
  *
  * Each log is a *source*, whose *rank* is the time of its next match. The caller performs *steps* that read
  * the sources with the lowest ranks. The merge then takes matches until the lowest rank belongs to a source

@@ -1,5 +1,5 @@
 /* The part of the cluster metadata with which every node can check the console's session cookies: the nodes'
- * public keys, and the logouts (docs/decisions/0133-console-sessions.md). It holds no secret and no session.
+ * public keys, and the logouts (docs/decisions/0063-the-console.md). It holds no secret and no session.
  *
  * Invariant: a session that was logged out never becomes valid again. When a logout is dropped to keep a
  * limit, a *floor* takes its place, which ends all sessions that are at least as old. */

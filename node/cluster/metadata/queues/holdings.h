@@ -1,5 +1,5 @@
 /* What each account holds of the tables of definitions: queues, exchanges, bindings, policies and the
- * settings of share groups (decision 122).
+ * settings of share groups (decision 26).
  *
  * A record is *charged to* the user_tag of the account that has created it or last enlarged it. The sums
  * follow from the records, and a command takes its share when it is applied. The rule is therefore exact

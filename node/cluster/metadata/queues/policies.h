@@ -4,7 +4,7 @@
  * A change of a policy makes the queues and exchanges of its virtual host stale: each keeps its former
  * policies and settings until it is refreshed. Applying the command refreshes one slice, which is all of a
  * small virtual host, and the streams, because the settings of their topics are replicated state. The node
- * refreshes the rest between its other work (decision 135).
+ * refreshes the rest between its other work (decision 38).
  *
  * A returned pointer is valid until the next apply, restore or refresh. */
 #ifndef CLUSTER_METADATA_QUEUES_POLICIES_H

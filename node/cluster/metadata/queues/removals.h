@@ -1,4 +1,4 @@
-/* The metadata's part in the deletion of queues and topics (decision 162).
+/* The metadata's part in the deletion of queues and topics (decision 35).
  *
  * It decides between a conditional deletion and the end of its fences. Each queue and topic has the highest
  * number of a fence that was lifted. A leader keeps a fence until it sees that number, and from then on a

@@ -1,5 +1,5 @@
 /* Charges the cost of testing a binding to the user who created it, so that no user's bindings can use up the
- * time for another's (decision 195). Costs are estimated nanoseconds. A creator is a user_tag, or 0 for the
+ * time for another's (decision 39). Costs are estimated nanoseconds. A creator is a user_tag, or 0 for the
  * administrators and for a cluster without access control.
  *
  * For one message, a user has ROUTING_COST_MAX for filters, and half of that for keys. The first millisecond

@@ -1,4 +1,4 @@
-/* A saved cursor carries a consumer's seek to its next connections, on any node (decision 160). The table
+/* A saved cursor carries a consumer's seek to its next connections, on any node (decision 48). The table
  * limits their number, and node/frontend/pulsar/subscriptions/saved_cursor.c interprets them. A saved cursor
  * stays until it is deleted, or until it has expired and a new one needs its space. */
 #ifndef CLUSTER_METADATA_QUEUES_SAVED_CURSORS_H

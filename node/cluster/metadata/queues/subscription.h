@@ -1,4 +1,4 @@
-/* A subscription is a binding of a notification exchange, which is its *topic* (decision 147).
+/* A subscription is a binding of a notification exchange, which is its *topic* (decision 45).
  * Unlike other bindings, it names its queue without depending on it, and a topic has only one for each queue:
  * adding another replaces it. Applying a command depends on which subscriptions are valid, so that is part of
  * the format. */

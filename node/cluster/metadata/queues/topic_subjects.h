@@ -1,4 +1,4 @@
-/* The subjects whose messages a topic stores, which make it a JetStream stream (decision 100). A setting
+/* The subjects whose messages a topic stores, which make it a JetStream stream (decision 47). A setting
  * lists their patterns. The controller ensures that no subject matches two patterns in the cluster. */
 #ifndef CLUSTER_METADATA_QUEUES_TOPIC_SUBJECTS_H
 #define CLUSTER_METADATA_QUEUES_TOPIC_SUBJECTS_H

@@ -1,5 +1,5 @@
 /* After an event that may have lost records or metadata, moves every counter whose values clients keep beyond
- * the lost values (decision 179). Each such event describes a Loss, and the metadata applies it. */
+ * the lost values (decision 15). Each such event describes a Loss, and the metadata applies it. */
 #ifndef CLUSTER_METADATA_RECOVERY_LOSS_H
 #define CLUSTER_METADATA_RECOVERY_LOSS_H
 

@@ -1,4 +1,4 @@
-/* The commands with which the cluster continues without lost nodes (decision 81) or lost records. */
+/* The commands with which the cluster continues without lost nodes (decision 14) or lost records. */
 #include "node/cluster/metadata/recovery/recovery_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/recovery/loss.h"

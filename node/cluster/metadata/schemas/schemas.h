@@ -1,4 +1,4 @@
-/* The state of the schema registry, which is part of the cluster metadata (decision 108).
+/* The state of the schema registry, which is part of the cluster metadata (decision 49).
  *
  * A subject is a list of versions, each of which points to a schema. This module never parses a schema: two
  * schemas are equal if their types, texts and references are. Invariants:

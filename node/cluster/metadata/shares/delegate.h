@@ -1,4 +1,4 @@
-/* Decides what a delegate may see and change (docs/decisions/0198-delegation.md). A delegate is a client with
+/* Decides what a delegate may see and change (docs/decisions/0055-roles-and-delegation.md). A delegate is a client with
  * the right to alter a scope (security/scopes.h).
  *
  *   - It can *grant* an allow rule for resources of its scopes, if it has every right that the rule gives,

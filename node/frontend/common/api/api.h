@@ -1,5 +1,5 @@
 /* The HTTP API: the paths under /v1/ and their description at /openapi.json (docs/reference/http-api.md,
- * docs/decisions/0082-the-http-api-is-a-table.md).
+ * docs/decisions/0061-the-api-is-a-table.md).
  *
  *   request --> origin.c --> operation_match.c --> login --> schema.c --> shares --> operation --> JSON
  *

@@ -1,4 +1,4 @@
-/* The destinations of JMS and STOMP, and their meaning in terms of queues and exchanges (decision 158).
+/* The destinations of JMS and STOMP, and their meaning in terms of queues and exchanges (decision 44).
  *
  * The caller owns each request, which starts out zeroed, and keeps it in place until the callback. The
  * arguments are copied. The callback runs exactly once unless the request is stopped, and never from inside

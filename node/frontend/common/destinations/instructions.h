@@ -1,6 +1,6 @@
 /* An instruction is a header, property, annotation or special address on which ActiveMQ Classic, Artemis or
  * RabbitMQ acts. One table has them all for AMQP 1.0 and STOMP, and each is obeyed or rejected (decision
- * 202).
+ * 43).
  *
  * All functions are pure and may be called on any thread. */
 #ifndef FRONTEND_COMMON_DESTINATIONS_INSTRUCTIONS_H

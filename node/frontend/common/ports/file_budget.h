@@ -1,5 +1,5 @@
 /* Divides the process's limit of open files among its users, so none of them can take the descriptors that
- * another one needs (decision 70). The functions do no I/O; `flotilla doctor` uses them too. */
+ * another one needs (decision 25). The functions do no I/O; `flotilla doctor` uses them too. */
 #ifndef FRONTEND_COMMON_PORTS_FILE_BUDGET_H
 #define FRONTEND_COMMON_PORTS_FILE_BUDGET_H
 

@@ -1,4 +1,4 @@
-/* Spreads the connections of a host's ports over its cores (docs/decisions/0152-what-cores-share.md).
+/* Spreads the connections of a host's ports over its cores (docs/decisions/0016-a-node-for-each-core.md).
  *
  * Core 0 alone binds a port. It puts each accepted socket into the inbox of the core that has the fewest
  * connections of that port, and cores with equally many take turns. It skips the cores that are not ready,

@@ -1,4 +1,4 @@
-/* Makes librdkafka refresh its metadata when a node has become silent (decision 119). The library would wait
+/* Makes librdkafka refresh its metadata when a node has become silent (decision 10). The library would wait
  * a minute for that node, but it requests Metadata when it loses any connection, and drops a broker that is
  * no longer listed. Each other node therefore closes its connections once, in a *round*:
  *

@@ -2,7 +2,7 @@
  *
  * A client pipelines batches. If one is rejected with a retriable error, the ones behind it leave a gap in
  * the sequence through no fault of the client. This module gives partition_produce the information to
- * distinguish that from a real gap (struct unacked_sequences; decision 26).
+ * distinguish that from a real gap (struct unacked_sequences; decision 29).
  *
  * A connection has one entry per producer and partition. The entry exists while batches are in flight, and
  * after a retriable rejection until the rejected batches are acknowledged, the epoch changes or the

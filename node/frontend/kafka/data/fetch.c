@@ -15,7 +15,7 @@ enum {
     /* Version 12 can name a leader, but not its address. kafka-python fails if it does not know that node. */
     OLDEST_WITH_HINTS = 16,
     /* kafka-go's Reader sends this version without a session. After a response that has only empty batches,
-     * it starts again at offset 1. Other clients need those batches to reach the end offset (decision 179).
+     * it starts again at offset 1. Other clients need those batches to reach the end offset (decision 15).
      */
     MISREADS_EMPTY_BATCHES = 10,
 };

@@ -1,4 +1,4 @@
-/* The subscribers of push consumers (decision 146). A queue with the setting deliver-subject has an
+/* The subscribers of push consumers (decision 47). A queue with the setting deliver-subject has an
  * *push interest*: the subscriptions, on any node, that name exactly this subject and the queue's deliver
  * group, and whose user may read the queue. Every node knows every push interest, and the lowest node with a
  * member delivers.

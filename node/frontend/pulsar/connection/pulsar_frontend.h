@@ -1,4 +1,4 @@
-/* The frontend of Pulsar's binary protocol (docs/reference/pulsar.md, decision 160). This header has the
+/* The frontend of Pulsar's binary protocol (docs/reference/pulsar.md, decision 48). This header has the
  * state that a node's Pulsar connections share. */
 #ifndef FRONTEND_PULSAR_CONNECTION_PULSAR_FRONTEND_H
 #define FRONTEND_PULSAR_CONNECTION_PULSAR_FRONTEND_H

@@ -1,4 +1,4 @@
-/* Maps the entries of a partition to Pulsar's message ids, and back (decision 203). An *entry* is a
+/* Maps the entries of a partition to Pulsar's message ids, and back (decision 48). An *entry* is a
  * producer's batch, or any other record by itself. Clients name it by two numbers, which therefore hold all
  * that a node must know about it. In decimal:
  *

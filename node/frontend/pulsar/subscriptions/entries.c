@@ -1,5 +1,5 @@
 /* Reassembles a producer's batch from the records of a source, and spends the client's permits (decision
- * 203).
+ * 48).
  *
  * Most clients acknowledge a batch only when the application has acknowledged every index of one frame, so a
  * batch must not be cut where the credit or a read ends. Its first records wait here, and the source gets

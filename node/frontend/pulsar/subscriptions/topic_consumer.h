@@ -1,4 +1,4 @@
-/* A topic consumer gets the records of one partition, and names them by their offsets alone (decision 160).
+/* A topic consumer gets the records of one partition, and names them by their offsets alone (decision 48).
  *
  * With a subscription, it is a receiver of the attached queue "pulsar:TOPIC:SUBSCRIPTION", which it creates
  * on first use. Without one it is a reader, which has no queue. Both work on any node and across elections,

@@ -1,4 +1,4 @@
-/* The router's side of wait, offer and claim (decision 54). The leader of each log chooses which of its
+/* The router's side of wait, offer and claim (decision 32). The leader of each log chooses which of its
  * waiting consumers is next. The router, which alone knows the consumer's room, chooses the log: it claims
  * with a poll from those with the most urgent message, in turn.
  *

@@ -46,7 +46,7 @@ struct lease_receive {
      * leased again until all of these leases have ended. */
     bool takes_key_runs;
     bool isolates_attempts; /* As in struct receiver_options. */
-    /* Each message that `deliver` accepts is acknowledged. If the queue can have a reader (decision 210), the
+    /* Each message that `deliver` accepts is acknowledged. If the queue can have a reader (decision 47), the
      * receive then waits for no commit. */
     bool settles_on_delivery;
     /* The leases are visibility timeouts of SQS. Such a lease can be extended after its end, and does not

@@ -1,5 +1,5 @@
 /* What a router knows about the next message of one log of a queue. A consumer of several logs claims from
- * those with the highest rank, in turn (decision 54). A rank is a priority level plus one, or 0 for no
+ * those with the highest rank, in turn (decision 32). A rank is a priority level plus one, or 0 for no
  * message. */
 #ifndef SERVICE_QUEUES_CONSUME_LOG_HEAD_H
 #define SERVICE_QUEUES_CONSUME_LOG_HEAD_H

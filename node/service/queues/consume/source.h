@@ -6,7 +6,7 @@
  *
  * A source charges its user for its own and its frontend's state, for its unsettled deliveries, and for the
  * messages that it keeps beyond the loop iteration in which they arrive. Above the user's share, it drops
- * those messages, and reads them again when it can deliver them (decision 192). */
+ * those messages, and reads them again when it can deliver them (decision 26). */
 #ifndef SERVICE_QUEUES_CONSUME_SOURCE_H
 #define SERVICE_QUEUES_CONSUME_SOURCE_H
 

@@ -1,4 +1,4 @@
-/* Keeps a last attempt alone among all receives of one named worker (decision 92).
+/* Keeps a last attempt alone among all receives of one named worker (decision 33).
  *
  * Each lease records its worker, so a node remembers nothing between requests. A poll first leases its
  * messages, and its gate then asks every log of the queue what else the worker holds. Of two concurrent

@@ -1,5 +1,5 @@
 /* Gives a webhook or a subscription a new author, which resumes one whose author has been deleted or has lost
- * its right (decision 196). definitions.h has the contract of the call. */
+ * its right (decision 56). definitions.h has the contract of the call. */
 #ifndef SERVICE_QUEUES_DEFINITIONS_ADOPTION_H
 #define SERVICE_QUEUES_DEFINITIONS_ADOPTION_H
 

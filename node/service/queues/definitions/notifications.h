@@ -1,5 +1,5 @@
 /* What notification exchanges (*topics*) and their subscriptions add to exchanges and bindings (decision
- * 147). exchange_declare, binding_add and exchange_delete create and delete them. The calls here follow the
+ * 45). exchange_declare, binding_add and exchange_delete create and delete them. The calls here follow the
  * rules of definitions.h, apply to the default virtual host unless they name one, and treat an exchange of
  * another type as missing.
  *

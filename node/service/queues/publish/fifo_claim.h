@@ -1,5 +1,5 @@
 /* A FIFO topic stores each message in a queue of its own before the fan-out. That queue's window decides
- * which message is the original for a deduplication id, and its offsets are the topic's order (decision 201).
+ * which message is the original for a deduplication id, and its offsets are the topic's order (decision 45).
  *
  * An original stays in that queue until its fan-out is complete. A claim first repeats the fan-out of each
  * earlier original of its message group that is still there, one at a time, and the subscribed queues drop

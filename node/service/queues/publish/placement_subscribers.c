@@ -1,4 +1,4 @@
-/* Keeps subscribers from failing a publish (decision 195). Whatever error attempt_add_target has for a
+/* Keeps subscribers from failing a publish (decision 39). Whatever error attempt_add_target has for a
  * subscriber becomes a decline, so a new setting of a queue needs nothing here. */
 #include "node/service/queues/publish/placement_internal.h"
 

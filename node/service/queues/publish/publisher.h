@@ -1,10 +1,10 @@
 /* A publisher sends one client's messages through exchanges to queues. Each message is stored exactly once in
  * every queue that it is routed to, in the publisher's order, also across elections. A message for several
  * queues is not stored atomically. A message for an attached queue goes to its inbox. A message
- * can also go directly to a partition of a topic, with the same guarantees (decision 54).
+ * can also go directly to a partition of a topic, with the same guarantees (decision 32).
  *
  * A queue behind a named exchange cannot fail a message by its own settings or quota, apart from
- * ERR_QUEUE_FULL. It declines the message instead (decision 195).
+ * ERR_QUEUE_FULL. It declines the message instead (decision 39).
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service. */
 #ifndef SERVICE_QUEUES_PUBLISH_PUBLISHER_H

@@ -1,5 +1,5 @@
 /* A sequencer appends the messages of one named producer to one partition, in *groups*. A group is stored
- * atomically, at consecutive offsets, and once, also across an election (decision 160). Messages are checked
+ * atomically, at consecutive offsets, and once, also across an election (decision 48). Messages are checked
  * and charged like those of a publisher (publisher.h).
  *
  * If the topic has dedup.window.ms, the sequencer is *strict*: the partition remembers the last id of each

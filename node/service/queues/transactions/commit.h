@@ -1,4 +1,4 @@
-/* A commit makes routed messages and acknowledgements take effect together (decision 156). It needs neither
+/* A commit makes routed messages and acknowledgements take effect together (decision 37). It needs neither
  * the client's session nor its receivers, and frees itself when it has ended. */
 #ifndef SERVICE_QUEUES_TRANSACTIONS_COMMIT_H
 #define SERVICE_QUEUES_TRANSACTIONS_COMMIT_H

@@ -1,5 +1,5 @@
 /* A queue transaction makes one client's sends and settlements take effect together or not at all, across
- * queues and through any failure (decision 156). It serves JMS, STOMP and the class `tx` of AMQP 0-9-1.
+ * queues and through any failure (decision 37). It serves JMS, STOMP and the class `tx` of AMQP 0-9-1.
  *
  * It only collects them until the commit, so a slow client holds up no queue. The commit then runs one
  * transaction of the transaction coordinator (docs/internals/transactions.md). The parts for transient queues

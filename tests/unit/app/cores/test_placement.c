@@ -1,4 +1,4 @@
-/* Tests moves, recoveries and restores on simulated hosts that have several cores (decision 150). */
+/* Tests moves, recoveries and restores on simulated hosts that have several cores (decision 16). */
 #include "node/app/node_internal.h"
 #include "node/archive/restore/restore.h"
 #include "node/cluster/cluster.h"

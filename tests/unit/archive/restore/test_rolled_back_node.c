@@ -1,4 +1,4 @@
-/* Tests one node that starts from a snapshot of its disk, while the others keep theirs (decision 28). */
+/* Tests one node that starts from a snapshot of its disk, while the others keep theirs (decision 14). */
 #include "node/app/repair_command.h"
 #include "node/archive/backup/internal.h"
 #include "node/cluster/cluster.h"

@@ -1,5 +1,5 @@
 /* Pull consumers. A consumer is the attached queue STREAM:CONSUMER, and a delivery is a detached lease, so a
- * node keeps only the pull requests that wait there (decision 100). */
+ * node keeps only the pull requests that wait there (decision 47). */
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 #define FRONTEND_NATS_JETSTREAM_CONSUMERS_CONSUMERS_H
 

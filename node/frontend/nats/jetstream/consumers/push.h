@@ -1,4 +1,4 @@
-/* Push consumers (decision 146). The node that frontend/nats/subjects/push_interests.h selects runs a
+/* Push consumers (decision 47). The node that frontend/nats/subjects/push_interests.h selects runs a
  * *pusher*, which is an endless pull on behalf of a subscriber. All lasting state is the queue's, so another
  * node can take over at any time. */
 #ifndef FRONTEND_NATS_JETSTREAM_CONSUMERS_PUSH_H

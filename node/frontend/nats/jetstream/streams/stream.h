@@ -1,4 +1,4 @@
-/* Finds and describes streams. A stream is a topic of one partition that captures subjects (decision 100). */
+/* Finds and describes streams. A stream is a topic of one partition that captures subjects (decision 47). */
 #ifndef FRONTEND_NATS_JETSTREAM_STREAMS_STREAM_H
 #define FRONTEND_NATS_JETSTREAM_STREAMS_STREAM_H
 

@@ -1,4 +1,4 @@
-/* Tests which definitions stop when their author loses a right, and which go on (decision 196). */
+/* Tests which definitions stop when their author loses a right, and which go on (decision 56). */
 #include "node/frontend/common/connection.h"
 #include "node/monitor/monitor.h"
 #include "node/service/queue_access.h"

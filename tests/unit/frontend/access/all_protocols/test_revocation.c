@@ -1,4 +1,4 @@
-/* Tests that no message reaches a user after a revocation, by any request of any frontend (decision 196).
+/* Tests that no message reaches a user after a revocation, by any request of any frontend (decision 56).
  *
  * Alice opens every path of the table `paths`. She then loses her rights, and a secret is sent to every
  * source. A request type of a frontend fails the test until it has a path, or is listed in

@@ -1,4 +1,4 @@
-/* Tests that nothing that a subscriber controls fails a publish (decision 195). Alice subscribes, and an
+/* Tests that nothing that a subscriber controls fails a publish (decision 39). Alice subscribes, and an
  * administrator publishes and has the queue "q". */
 #include "node/app/node_internal.h"
 #include "node/cluster/metadata/queues/routing_budget.h"

@@ -1,4 +1,4 @@
-/* Tests that consumers with ack_policy none need no commit, and what they see of failures (decision 210). */
+/* Tests that consumers with ack_policy none need no commit, and what they see of failures (decision 47). */
 #include "tests/unit/frontend/nats/jetstream/consumers/helper_consumers.h"
 
 #include "node/env/env_ops.h"
