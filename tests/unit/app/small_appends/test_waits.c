@@ -9,6 +9,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/queue/dedup/recent_ids.h"
 #include "node/storage/log/log_cleaning.h"
+#include "node/storage/wal/wal_internal.h"
 #include "proto/queue/message.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "tests/sim/env/sim_bucket.h"
@@ -90,17 +91,30 @@ static const struct log *log_at(unsigned host, uint64_t raft_group_id)
 
 /* ---- requests ---- */
 
+/* Returns the sum of the numbers of the files to which the WALs write. */
+static uint64_t wal_file_numbers(void)
+{
+    uint64_t sum = 0;
+    for (unsigned host = 0; host < NODES; host++)
+        for (unsigned core = 0; core < cores; core++)
+            sum += core_at(host, core)->wal->writer.frame.file;
+    return sum;
+}
+
 /* Runs a request while a sync for another partition has just begun. */
 static void measure(void (*request)(const char *name), const char *name)
 {
     struct pending other =
         send_record(target_of("other", (uint32_t)sim_random(cluster.sim, NODES * cores)), 1);
     sim_run_for(cluster.sim, NS_PER_MS / 2);
-    uint64_t start_ns = sim_now_ns(cluster.sim);
+    const uint64_t start_ns = sim_now_ns(cluster.sim), files = wal_file_numbers();
     request(name);
     await_record(other);
     /* Rounding removes the time in the network. */
     uint64_t syncs = ((sim_now_ns(cluster.sim) - start_ns) / (SYNC_MS * NS_PER_MS / 2) + 1) / 2;
+    /* The last frame of a file can lack the space for a second log, which then gets the next frame. */
+    if (syncs > SYNCS_MAX && wal_file_numbers() != files)
+        syncs--;
     if (syncs > max_u64(most_syncs, SYNCS_MAX))
         print_message("a request for %s has waited for %" PRIu64 " syncs\n", name, syncs);
     most_syncs = max_u64(most_syncs, syncs);
