@@ -74,7 +74,7 @@ static const struct key keys[] = {
     {{"subscription-of", "", "The exchange whose HTTP subscription the queue's webhook serves. The queue is deleted with that subscription.", true},
      TEXT, FIELD(subscription_of), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX)},
 
-    {{"subjects", "", "Limits an attached queue to the records with these subjects. A change applies from the last delivery on.", false},
+    {{"subjects", "", "Limits an attached queue to the records with these subjects. A change applies to the records after the last delivered one.", false},
      TEXT, FIELD(subjects), WHOLE_QUEUE, RANGE(1, QUEUE_SUBJECTS_BYTES_MAX), .lists_subjects = true},
     {{"deliver-subject", "", "The subject to which the queue of a push consumer sends its messages.", false},
      TEXT, FIELD(deliver_subject), WHOLE_QUEUE, RANGE(1, SUBJECT_MAX)},
@@ -134,7 +134,7 @@ static const struct key keys[] = {
      DURATION, FIELD(dedup_window_ms), EACH_PARTITION, LIMIT(1, DURATION_MAX_MS)},
     {{"dead-letter", "queue", "The destination of dead letters.", false},
      CHOICE, FIELD(dead_letter), WHOLE_QUEUE, .choices = {"queue", "exchange", "drop"}},
-    {{"dead-letter-on", "all", "With failed, messages that expire or exceed a length limit are dropped instead. With exhausted, rejected ones are too.", false},
+    {{"dead-letter-on", "all", "Which messages become dead letters: all; failed, which were rejected or have used up their attempts; or exhausted, only the latter. The others are dropped.", false},
      CHOICE, FIELD(dead_letter_on), WHOLE_QUEUE, .choices = {"all", "failed", "exhausted"}},
     {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
      TEXT, FIELD(dead_letter_queue), WHOLE_QUEUE, RANGE(1, QUEUE_NAME_MAX)},
