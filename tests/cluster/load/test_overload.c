@@ -47,14 +47,21 @@ struct fixture {
 
 static struct fixture *current;
 
-static void find_leader(struct fixture *s)
+/* The node that describes the topic may learn of its first leader after the one that has created it. */
+static bool knows_leader(void *data)
 {
+    struct fixture *s = data;
     const struct flotilla_topic_info *info = NULL;
     assert_int_equal(flotilla_topic_describe(s->client, "siege", 10000, &info, NULL, 0), 0);
     s->leader = info->partitions[0]->leader_id;
     memcpy(s->latency_probe.topic_id, info->id, 16);
     flotilla_result_free(info);
-    assert_int_not_equal(s->leader, 0);
+    return s->leader != 0;
+}
+
+static void find_leader(struct fixture *s)
+{
+    wait_until(knows_leader, s, 30000, "a leader of the topic");
     s->latency_probe.port = s->cluster.nodes[s->leader - 1].client_port;
     assert_int_equal(local_node_state(&s->cluster, s->leader, &s->pid), LOCAL_RUNNING);
 }

@@ -17,7 +17,7 @@ SETTLE_MS = 5000
 # These values describe the process or the moment, and not what is stored. Keep each pattern narrow: it applies to all results.
 VOLATILE = re.compile(r"""\.(
     receipt | ReceiptHandle | holder\.(node | peer | protocol | unknown | user) | (heartbeat_ | oldest_)?age_ms | (healthy_)?lag_ms
-    | time_left_ms | (size | storage_used | upload_backlog)_bytes | (current_)?leader | items\.\d+\.leader_epoch
+    | (waiting | handling)_time\.\w+ | time_left_ms | (size | storage_used | upload_backlog)_bytes | (current_)?leader | items\.\d+\.leader_epoch
     | (?<=^result\.)(bytes | controller | cursor | (totals_)?estimated | last_error(_ms)? | move_blocked | newest_ms | problems\..*
         | ticket | ts | verified_ms | damage\.\d+\.message | nodes\.\d+\.(leaders | max_feature_level | uptime_ms | version))
 )$""", re.X)
