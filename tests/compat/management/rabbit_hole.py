@@ -37,6 +37,7 @@ OTHER_FEATURES = {
 # These run only against RabbitMQ.
 DIFFERENCES = {
     "GET /whoami": "without access control, which would need TLS here, every client is anonymous",
+    "non-privileged user, case 2": "it expects a denial, which needs access control too; logins_and_rights checks the rights",
     "ProtocolPorts": "it expects one port on all nodes, and a local cluster has three",
     "PUT /cluster-name": "the cluster's id cannot change",
     "lists deprecated feature flags$": "the list is empty",

@@ -368,6 +368,7 @@ def logins_and_rights(b):
     b.expect(401, "GET", "/overview", login="alice:wrong")
     for method, path, body in [("GET", f"/queues/{vhost}/secret", None), ("PUT", f"/queues/{vhost}/new", {}), ("GET", "/nodes", None),
                                ("DELETE", f"/queues/{vhost}/mine/contents", None), ("GET", "/connections", None),
+                               ("GET", "/connections/username/admin", None), ("DELETE", "/connections/username/admin", None),
                                ("POST", f"/queues/{vhost}/mine/get", dict(count=1, ackmode="ack_requeue_true", encoding="auto")),
                                ("PUT", f"/policies/{vhost}/p", dict(pattern="", definition={"max-length": 1})),
                                ("DELETE", "/vhosts/" + vhost, None)]:
