@@ -46,6 +46,7 @@ export interface Sender {
 export const REPLY_ERROR = "reply-error";
 const REQUEST_TIMEOUT_MS = 30_000;
 const RESULT_TTL_MS = 3_600_000;
+const PARTITION_COUNT_TTL_MS = 1000;
 const ID_BYTES_MAX = 255;
 /** Limits the requests that cannot be batched, each of which takes a connection. */
 const WRITES_MAX = 32;
@@ -57,6 +58,7 @@ type BatchedMessage = NewRecord & { idempotency_key: string; delay_ms?: number; 
 export class HttpSender implements Sender {
   readonly #messages: Batcher<BatchedMessage, { duplicate: boolean }>;
   readonly #writes = new Semaphore(WRITES_MAX);
+  readonly #partitionCounts = new Map<string, { count: number; expiry: number }>();
 
   constructor(private readonly transport: Transport) {
     this.#messages = new Batcher(transport, "messages/batch", "messages");
@@ -75,9 +77,24 @@ export class HttpSender implements Sender {
     checkOptions(options, OPTIONS);
     const { id, record } = prepare(body, options);
     record.headers["message-id"] = id; // A topic does not store the idempotency key.
-    const path = `/v1/topics/${encodeURIComponent(topic)}/records`;
-    const call = { path, body: JSON.stringify(record), idempotencyKey: id };
-    await this.#write(`publish to the topic ${topic}`, call, options.signal);
+    const action = `publish to the topic ${topic}`;
+    const path = `/v1/topics/${encodeURIComponent(topic)}`;
+    let partition_count: number | undefined;
+    const attempt = async (signal: AbortSignal) => {
+      // With a fixed count, a retry reaches the partition that remembers the id, even if the topic has grown.
+      partition_count ??= await this.#partitionCount(path, signal);
+      const body = JSON.stringify({ ...record, partition_count });
+      await this.transport.attempt({ path: `${path}/records`, body, idempotencyKey: id }, signal);
+    };
+    await this.transport.retry(action, (signal) => this.#writes.run(() => attempt(signal)), options.signal);
+  }
+
+  async #partitionCount(path: string, signal: AbortSignal): Promise<number> {
+    const known = this.#partitionCounts.get(path);
+    if (known && performance.now() < known.expiry) return known.count;
+    const { partitions } = await this.transport.attempt<{ partitions: number }>({ path }, signal);
+    this.#partitionCounts.set(path, { count: partitions, expiry: performance.now() + PARTITION_COUNT_TTL_MS });
+    return partitions;
   }
 
   async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Message> {

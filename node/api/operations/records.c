@@ -37,6 +37,8 @@ static const struct field produce_fields[] = {
     INTEGER_IN(
         "partition", OPTIONAL, 0, INT32_MAX,
         "The partition. By default the key selects it, as in Kafka's Java client, or else it is random."),
+    INTEGER_IN("partition_count", OPTIONAL, 1, INT32_MAX,
+               "Selects among only this many partitions, so that a retry ignores those added meanwhile."),
     {0},
 };
 
@@ -120,7 +122,8 @@ static void produce_record(struct api_call *call)
     const char *key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL);
     int64_t producer_id = key != NULL ? service_producer_id_of_key(call->session, key) : -1;
     /* Routing comes first, so that only the leader charges the quota. */
-    uint32_t index = choose_partition(call, &record, producer_id, topic->partition_count);
+    const uint32_t count = (uint32_t)api_integer(call, "partition_count", topic->partition_count);
+    uint32_t index = choose_partition(call, &record, producer_id, count);
     uint32_t leader =
         index < topic->partition_count ? view_live_leader(call->service, &topic->partitions[index]) : 0;
     if (leader != 0 && leader != call->service->config->node_id)

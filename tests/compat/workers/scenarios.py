@@ -400,6 +400,24 @@ def lost_response_to_a_send(case):
     case.messages(attached, 4)
 
 
+@scenario(fast=True)
+def lost_response_while_a_topic_grows(case):
+    topic, is_first, counts = case.topic(), first_response_of("records"), iter(range(2, 100))
+
+    def loses(operation, body, response):
+        if not is_first(operation, body, response):
+            return False
+        case.cluster.flotilla("topic", "alter", topic, "--partitions", str(next(counts)))
+        return True
+
+    attached, proxy = case.queue(topic=topic), case.proxy(loses)
+    caller = case.caller()
+    for number in range(6):
+        caller.call("publish", topic, text=str(number))
+    same(proxy.lost["records"], 6)
+    case.messages(attached, 6)
+
+
 @scenario()
 def lost_response_to_a_request_and_its_reply(case):
     queue, proxy = case.queue(), case.proxy(first_response_of("requests", "result", "messages", "batch"))

@@ -22,6 +22,7 @@ from ._threads import LoopThread
 
 LONG_POLL_MS = 9000  # Below the API's limit of 10 s.
 DEFAULT_RESULT_TTL = 3600
+PARTITION_COUNT_TTL = 1
 MAX_UNBATCHED_CALLS = 16  # Each needs a connection.
 
 
@@ -35,6 +36,7 @@ class Core:
         self._sends = Batcher(self._cluster, "messages")
         self._settlements = Batcher(self._cluster, "settlements")
         self._unbatched = asyncio.Semaphore(MAX_UNBATCHED_CALLS)
+        self._partition_counts: dict[str, tuple[int, float]] = {}  # By topic, with the time of expiry.
         self._thread = LoopThread("flotilla")
         self.loop = self._thread.loop
 
@@ -51,11 +53,17 @@ class Core:
         await self._sends.call(self._queue_call(queue, "messages/batch", item))
 
     async def publish(self, topic: str, record: Json) -> None:
-        # The node derives the partition from the record's key or else from the idempotency key, so a retry
-        # reaches the partition that remembers the first attempt.
-        path = f"/v1/topics/{quote(topic, safe='')}/records"
+        # The node derives the partition from the record's key or else from the idempotency key. With a fixed
+        # count, a retry reaches the partition that remembers the first attempt, even if the topic has grown.
+        subject, path = f"topic {topic!r}", f"/v1/topics/{quote(topic, safe='')}"
+        end = monotonic() + self.settings.deadline
+        count, expiry = self._partition_counts.get(topic, (0, 0.0))
+        if monotonic() >= expiry:
+            count = (await self._call_unbatched(Call(subject, path)))["partitions"]
+            self._partition_counts[topic] = count, monotonic() + PARTITION_COUNT_TTL
+        content = serialize(record | {"partition_count": count})
         await self._call_unbatched(
-            Call(f"topic {topic!r}", path, serialize(record), _idempotency_key(record))
+            Call(subject, f"{path}/records", content, _idempotency_key(record)), max(end - monotonic(), 0.001)
         )
 
     async def request(self, queue: str, record: Json, timeout: float) -> Message:
