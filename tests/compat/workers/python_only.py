@@ -198,9 +198,13 @@ def test_running_raises_the_error_of_the_start(flotilla_dev):
 def test_token_function_is_called_again_only_after_a_rejection():
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
-            self.rfile.read(int(self.headers["Content-Length"]))
-            self.send_response(204 if self.headers["Authorization"] == "Bearer new" else 401)
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            self.send_response(200 if self.headers["Authorization"] == "Bearer new" else 401)
+            self.send_header("Content-Type", "application/json")
             self.end_headers()
+            self.wfile.write(b'{"partitions": 1}')
+
+        do_GET = do_POST
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
