@@ -23,6 +23,12 @@ static bool has_readers(const struct log *log)
     return env_now_ns(log->options.env) - log->expiry.read_ns < long_interval_ns;
 }
 
+/* Reads that follow each other within one interval keep this true, because `read_ns` lags by at most one. */
+static bool is_being_read(const struct log *log)
+{
+    return env_now_ns(log->options.env) - log->expiry.read_ns < 2 * interval_ns;
+}
+
 /* The intervals advance only with reads, so a consumer that polls every few seconds keeps its entries. */
 void log_note_read(struct log *log, int64_t offset)
 {
@@ -89,7 +95,7 @@ static void on_timer(struct env_timer *timer)
 
     e->old_index = e->end_index - 1;
     e->is_unused = is_idle && e->is_slow && wanted_offset(log) == INT64_MAX;
-    evict(log, is_idle ? IDLE_CACHE_BYTES : log->options.cache_bytes);
+    evict(log, is_idle && !is_being_read(log) ? IDLE_CACHE_BYTES : log->options.cache_bytes);
     start_timer(log);
 }
 

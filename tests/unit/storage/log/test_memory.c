@@ -85,6 +85,21 @@ TEST(test_consumer_that_polls_every_four_seconds_reads_from_the_cache)
     (void)run_load(*state, 4 * BATCHES_PER_S);
 }
 
+TEST(test_log_without_appends_keeps_its_cache_until_the_reads_end)
+{
+    struct wal_test *t = *state;
+
+    (void)run_load(t, 1);
+    struct log *log = t->logs[0].log;
+    const int64_t first = log_end_offset(log) - BATCHES_PER_S;
+    for (unsigned i = 0; i < 2 * SECONDS; i++) {
+        read_cached(log, &(int64_t){first});
+        sim_run_for(t->sim, NS_PER_S / 2);
+    }
+    sim_run_for(t->sim, 3 * NS_PER_S);
+    assert_false(log_is_cached(log, first));
+}
+
 TEST(test_unused_log_frees_its_cache_after_the_checkpoint)
 {
     struct wal_test *t = *state;
