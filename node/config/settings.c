@@ -334,7 +334,7 @@ static const struct setting table[] = {
      30 * 24 * (uint64_t)HOUR, "24h", NULL,
      "How long the deliveries, failures and ends of messages with an id are kept for traces. At most half of "
      "erasure-deadline applies."},
-    {"message-history-size", SETTING_SIZE, FIELD(history_bytes), 0, 64 * GIB, "256MiB", NULL,
+    {"message-history-bytes", SETTING_SIZE, FIELD(history_bytes), 0, 64 * GIB, "256MiB", NULL,
      "Disk space for that history. The user with the most loses its oldest events first. 0 records none."},
     {"otlp-endpoint", SETTING_TEXT, FIELD(otlp_endpoint), 0, 0, "", "no spans are exported",
      "URL of a collector that receives OTLP over HTTP, such as http://jaeger:4318. The node sends it the "

@@ -498,7 +498,7 @@ struct event_store *event_store_open(const struct event_store_options *options)
     }
     metrics_add_gauge(options->metrics, &s->metrics[0], "flotilla_message_history_bytes",
                       "Size of the files with the recorded events of messages.", "", read_used_bytes, s);
-    metrics_add_counter(options->metrics, &s->metrics[1], "flotilla_message_history_drops_total",
+    metrics_add_counter(options->metrics, &s->metrics[1], "flotilla_message_history_dropped_total",
                         "Events that a full or slow disk has kept out of the history, plus failed writes.",
                         "", &s->dropped);
     start_job(s);

@@ -330,7 +330,7 @@ def test_spans_are_exported_without_a_history():
     with tempfile.NamedTemporaryFile("w") as headers:
         print("X-Key: k", file=headers, flush=True)
         with cluster("--nodes", "1", f"--node-option=--otlp-endpoint=http://127.0.0.1:{collector.server_port}/",
-                     f"--node-option=--otlp-headers-file={headers.name}", "--node-option=--message-history-size=0") as c:
+                     f"--node-option=--otlp-headers-file={headers.name}", "--node-option=--message-history-bytes=0") as c:
             api = Client(c.addresses[0])
             api("PUT", "/queues/q", {"settings": {"max-attempts": "2"}})
             api("POST", "/queues/q/messages", {"value": "a", "headers": {"traceparent": f"00-{unsampled}-{parent}-00"}})
