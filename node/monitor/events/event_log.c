@@ -72,15 +72,17 @@ static bool is_valid(const cluster_event *e)
 {
     return (unsigned)e->type < EVENT_TYPES && (unsigned)e->severity <= EVENT_SEVERITY(ERROR) &&
            is_text(e->message) && is_text(e->name) && is_text(e->subject) && is_time((uint64_t)e->time_ms) &&
-           is_time((uint64_t)e->end_ms) && is_time((uint64_t)e->final_ms) && is_time(e->duration_ms) &&
-           e->base.n_unknown_fields == 0;
+           is_time((uint64_t)e->end_ms) && is_time((uint64_t)e->final_ms) && is_time(e->duration_ms);
 }
 
+/* Leaves out the fields of later versions, because their size has no limit. */
 static cluster_event *copy_event(const cluster_event *event)
 {
-    uint8_t *packed = memory_alloc(flotilla__monitor__event__get_packed_size(event) + 1);
+    cluster_event known = *event;
+    known.base.n_unknown_fields = 0;
+    uint8_t *packed = memory_alloc(flotilla__monitor__event__get_packed_size(&known) + 1);
     cluster_event *copy =
-        flotilla__monitor__event__unpack(NULL, flotilla__monitor__event__pack(event, packed), packed);
+        flotilla__monitor__event__unpack(NULL, flotilla__monitor__event__pack(&known, packed), packed);
     ASSERT(copy != NULL);
     free(packed);
     return copy;

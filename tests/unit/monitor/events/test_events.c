@@ -489,3 +489,17 @@ TEST_WITH(test_log_rejects_invalid_events_of_a_peer, NULL, NULL)
         event_log_put(&log, &invalid[i], 0);
     assert_int_equal(log.count, 0);
 }
+
+TEST_WITH(test_log_keeps_an_event_of_a_later_version_without_its_unknown_fields, NULL, NULL)
+{
+    static struct event_log log;
+    static const uint8_t packed[] = {0x10, 7, 0xa0, 0x06, 1}; /* The author is 7, and field 100 is 1. */
+    cluster_event *event = flotilla__monitor__event__unpack(NULL, sizeof packed, packed);
+    event_log_put(&log, event, 0);
+    flotilla__monitor__event__free_unpacked(event, NULL);
+
+    assert_int_equal(log.count, 1);
+    assert_int_equal(log.entries[0].event->author, 7);
+    assert_int_equal(log.entries[0].event->base.n_unknown_fields, 0);
+    event_log_close(&log);
+}
