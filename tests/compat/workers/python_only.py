@@ -121,6 +121,11 @@ def test_argument_errors_name_the_argument(flotilla_dev):
     assert flotilla_dev.wait_for_messages("mail")[0].headers["message-id"] == str(wanted)
 
 
+def test_repeated_header_has_its_first_value_as_in_filters():
+    headers = [{"name": "message-id", "value": value} for value in ("first", "second")]
+    assert flotilla.Message({"headers": headers}).headers == {"message-id": "first"}
+
+
 def test_async_handler_that_blocks_its_loop_keeps_its_lease(flotilla_dev):
     app = flotilla.Client()
 

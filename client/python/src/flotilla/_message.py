@@ -18,12 +18,15 @@ class Message:
     body: bytes
     key: str | None
     headers: Mapping[str, str]
-    """A repeated name has its last value. In headers and keys, a byte that is not text appears as \\xNN."""
+    """A repeated name has its first value. In headers and keys, a byte that is not text appears as \\xNN."""
 
     def __init__(self, record: Json) -> None:
         self.body = _bytes_of(record, "value") or b""
         self.key = _text_of(record, "key")
-        self.headers = {_text_of(h, "name") or "": _text_of(h, "value") or "" for h in record["headers"]}
+        headers: dict[str, str] = {}
+        for header in record["headers"]:
+            headers.setdefault(_text_of(header, "name") or "", _text_of(header, "value") or "")
+        self.headers = headers
 
     @property
     def text(self) -> str:
