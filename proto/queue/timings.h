@@ -4,10 +4,10 @@
 
 #include "proto/util/durations.h"
 
-/* The order is part of the peer protocol. */
+/* The values are positions in QueueStats.timings, which peers exchange. */
 enum queue_timing {
-    TIMING_WAITING,  /* From the later of a message's timestamp and due time to its first delivery. */
-    TIMING_HANDLING, /* From a delivery to its acknowledgement, release or failure. */
+    TIMING_WAITING = 0,  /* From the later of a message's timestamp and due time to its first delivery. */
+    TIMING_HANDLING = 1, /* From a delivery to its acknowledgement, release or failure. */
     QUEUE_TIMINGS,
 };
 

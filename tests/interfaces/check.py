@@ -2,29 +2,17 @@
 """check.py BUILD_DIR [--write] [INTERFACE...]: compares the interfaces that 1.x keeps with their baselines.
 
 An interface is a function that yields facts, and baselines/INTERFACE.txt has one fact on each line. A fact that no longer
-holds is an incompatible change. A new fact fails until --write records it. --write never removes a fact about stored data,
-and from 1.0.0 on no fact at all."""
+holds is an incompatible change. A new fact fails until --write records it. --write never removes a fact."""
 import pathlib
-import re
 import sys
 
 from interfaces import declared, observed
-from support.versions import IS_FROZEN
 
 BASELINES = pathlib.Path(__file__).resolve().parent / "baselines"
 INTERFACES = {facts.__name__: facts for facts in (
-    declared.applying, declared.chart, declared.codes, declared.commands, declared.files, declared.http, declared.library,
-    declared.numbers, declared.protobuf, declared.settings, declared.wire, observed.json_output, observed.metrics)}
-# The facts on which stored data depends.
-STORED = {"applying": "", "protobuf": "", "settings": "(cluster|queue|topic) ",
-          "numbers": "enum (?!(frame_flag|frame_type|quiescence_message_type|rpc_request_type|subject_item_type|tunnel_frame) )"}
-
-
-def kept(name, facts):
-    """Returns what later versions must keep of the facts."""
-    if IS_FROZEN:
-        return facts
-    return {re.sub(r', default ".*"', "", fact) for fact in facts if name in STORED and re.match(STORED[name], fact)}
+    declared.applying, declared.chart, declared.codes, declared.commands, declared.events, declared.files, declared.http, declared.library,
+    declared.numbers, declared.protobuf, declared.python, declared.settings, declared.typescript, declared.wire, observed.json_output,
+    observed.metrics)}
 
 
 def check(name, writes):
@@ -34,13 +22,13 @@ def check(name, writes):
     current = {" ".join(fact.split()) for fact in INTERFACES[name]()}
     for fact in sorted(recorded ^ current):
         print("-" if fact in recorded else "+", fact)
-    if broken := kept(name, recorded) - kept(name, current):
+    if broken := recorded - current:
         print(f"{path}: restore these facts, because later versions keep them (docs/reference/compatibility.md):", *sorted(broken), sep="\n  ")
         return False
     if writes:
         path.write_text("".join(f"{fact}\n" for fact in sorted(current)))
     elif current != recorded:
-        print(f"{path} differs. List the lines with - in CHANGELOG.md, and run: ./run script {sys.argv[0]} {sys.argv[1]} --write {name}")
+        print(f"{path} lacks the facts with +. To record them, run: ./run script {sys.argv[0]} {sys.argv[1]} --write {name}")
         return False
     print(f"{name}: {len(current)} facts hold")
     return True

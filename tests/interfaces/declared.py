@@ -2,6 +2,7 @@
 
 A compatible addition must only add facts, and an incompatible one must change a fact. Each choice of a setting is therefore
 a fact of its own, whereas the required arguments of an operation are one fact together."""
+import ast
 import json
 import pathlib
 import re
@@ -13,7 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 MEMBER = r"(?:^|,)\s*(\w+)"  # Of an enum.
 # These members count or combine the others.
-GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|MODES|REASONS|ROLES|RULES|STATES|TYPES|VALUES|\w+ITIES|TYPE_END|OPERATION_END)|RULES_OF_\w+"
+GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|LANES|MODES|OUTCOMES|REASONS|ROLES|RULES|STATES|TIMINGS|TYPES|VALUES|\w+ITIES|TYPE_END|OPERATION_END)|RULES_OF_\w+"
 # These enums have explicit values, but are neither stored nor sent, or another project defines them.
 EXEMPT_ENUMS = set("""
     command_kind consensus_guard definition_kind disk_limit disk_space env_open_flag fetch_state field_flag heap_kind
@@ -92,6 +93,70 @@ def files():
     steps = re.search(r"step_names\[\w+\] = \{[^}]*", source("client/cli/pipe/*.c"))[0]
     yield from (f"pipe step: {name}" for name in re.findall(r'"(.*?)"', steps))
     yield from (f"context: {key}" for key in re.findall(r'^ +\{"(\w+)",', source("client/context/profile.c"), re.M))
+
+
+def events():
+    """Covers the spans, the audit log, and what the records of `__events` add to the results of the HTTP API."""
+    spans, audit, writer = map(source, ("node/queue/history/span_tracker.c", "node/security/audit.c", "node/monitor/event_writer.c"))
+    for kind, code, pattern in (("span attribute", spans, r'\{("[\w.]+"), \.(?:text|number) ='),
+                                ("span", spans, r'(?:p\.operation = |\(struct phase_span\)\{)(.*)'),
+                                ("audit field", audit, r'(?:add_text|add_time|json_object_set_new)\(object, ([^,]*)'),
+                                ("audit event", audit, r'(?:kind_names\[\] =|begin_report\(a,|record_life_cycle\(a,)(.*)'),
+                                ("audit verdict", audit, r"verdict_names\[\]\[2\] =(.*)"),
+                                ("__events header", writer, r"repeated\[\] =(.*)"),
+                                ("__events field", writer, r"json_object_set_new\(event, ([^,]*)")):
+        names = re.findall(r'"([\w.]+)"', " ".join(re.findall(pattern, code)))
+        assert names, f"the code of each {kind} has moved"
+        yield from (f"{kind} {name}" for name in names)
+    yield from (f"audit field {name}" for name in re.findall(r"(?<!define )TEXT_FIELD\((\w+)\)", audit))
+
+
+# ---- the worker libraries ----
+
+def python_parameters(where, text):
+    """Each optional parameter is a fact of its own, so that a later version can add one."""
+    arguments = ast.parse(f"def f({text}): ...").body[0].args
+    required = len(arguments.args) - len(arguments.defaults)
+    keywords = dict(zip((a.arg for a in arguments.kwonlyargs), arguments.kw_defaults))
+    yield f"{where} requires ({', '.join([a.arg for a in arguments.args[:required]] + [name for name in keywords if not keywords[name]])})"
+    for position, default in enumerate(arguments.defaults, required):
+        yield f"{where} parameter {position}: {arguments.args[position].arg} = {ast.unparse(default)}"
+    yield from (f"{where} keyword {name} = {ast.unparse(default)}" for name, default in keywords.items() if default)
+    if arguments.kwarg:
+        yield f"{where} takes {ast.unparse(arguments.kwarg.annotation)}"
+
+
+def python():
+    """Reads the text, because the library needs a newer Python than the tests do, and packages."""
+    code = source("client/python/src/flotilla/*.py")
+    classes = {name: (bases, body) for name, bases, body in re.findall(r"^class (\w+)(?:\((.*?)\))?:\n((?:(?: .*)?\n)*)", code, re.M)}
+    exported = re.findall(r"\w+", re.search(r"__all__ = \[(.*?)\]", code, re.S)[1])
+
+    def members(public_name, name):
+        bases, body = classes[name]
+        yield from (f"{public_name}.{field}: {kind}" for field, kind in re.findall(r"^    ([a-z]\w*): (.*)", body, re.M))
+        for prefix, method, parameters in re.findall(r"^    (async |)def ([a-z]\w*|__(?:init|a?enter)__)(?:\[.*?\])?\(([^#]*?)\) -> ", body, re.M):
+            if method != "__init__" or "core:" not in parameters and "record:" not in parameters:
+                yield from python_parameters(f"{prefix}{public_name}.{method}", parameters)
+        for base in re.findall(r"(?:^|, )(\w+)(?=,|$)", bases):
+            is_private = base in classes and base not in exported
+            yield from members(public_name, base) if is_private else [f"{public_name} is a {base}"]
+
+    for name in *exported, "DevNode", "Envelope", "Options":
+        yield from members(name, name)
+    yield from (f"pytest fixture {name}" for name in re.findall(r"@pytest.fixture.*\ndef (\w+)", code))
+
+
+def typescript():
+    """Covers each member of the exported types. A line of the source has one."""
+    code = re.sub(r"/\*\* @internal.*\n.*", "", source("client/typescript/src/*.ts"))
+    exported = re.findall(r"\b(?!type\b)\w+", " ".join(re.findall(r"\{(.*?)\}", source("client/typescript/src/index.ts"))))
+    for name in exported + re.findall(r"^export (?:async )?\w+ (\w+)", source("client/typescript/src/testing.ts"), re.M):
+        head, body = re.search(rf"^export ((?:async )?\w+ {name}\b.*?)(?:;$| \{{\n(.*?)^\}})", code, re.M | re.S).groups("")
+        yield head.removeprefix("async ")
+        if "function" not in head:
+            members = re.findall(r"^  (?:override |async )?(?!private |\w* ?#)([\w\[].*?)(?:;| \{)$", body, re.M)
+            yield from (f"{name}: {member}" for member in members if "..." not in member or member.startswith("constructor"))
 
 
 # ---- JSON schemas ----

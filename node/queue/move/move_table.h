@@ -126,8 +126,9 @@ struct wait_list {
 };
 
 /* What a waiting message has delivered with moves that were removed. It must not get such legs again.
- * KEPT_BY_STRATEGY marks one that has had no route under `at-least-once`, and so ends with that strategy. */
-enum delivered { DELIVERED_COPY, DELIVERED_ADVISORY, KEPT_BY_STRATEGY, DELIVERED_KINDS };
+ * KEPT_BY_STRATEGY marks one that has had no route under `at-least-once`, and so ends with that strategy.
+ * The values are stored. */
+enum delivered { DELIVERED_COPY = 0, DELIVERED_ADVISORY = 1, KEPT_BY_STRATEGY = 2, DELIVERED_KINDS };
 
 /* A source queue with waiting messages. */
 struct waiting_queue {
