@@ -1,4 +1,4 @@
-# The data directories and archives of each feature level must keep opening: see golden/README.md.
+# The data directories and archives of earlier releases must keep opening: see golden/README.md.
 add_executable(golden_driver data/clients.c data/driver.c data/observer.c)
 target_link_libraries(golden_driver PRIVATE test_support)
 wrap_functions(golden_driver batch_control_decode batch_header_decode env_dir_remove env_file_close env_file_open env_file_read

@@ -14,6 +14,7 @@ from support import protocol_client as native
 HOUR_MS = 3600000
 WEBHOOK_SECRET = "whsec_" + "A" * 32
 AVRO = json.dumps({"type": "record", "name": "Item", "fields": [{"name": "id", "type": "int"}]})
+LOSS_HOLE, LOSS_FORK = 1, 11  # From enum loss_kind.
 PARTS = []
 
 
@@ -122,6 +123,10 @@ def rights(c):
     c.call("createAcls", rules=[dict(principal="User:alice", operation="alter", resource="scope", name="team.")])
     c.call("createUser", as_user="alice", name="team.bob", password=PASSWORD)
     c.call("assignOwner", user="imported", queue="team.work")
+    c.call("putVhost", vhost="team")
+    c.call("createAcls", rules=[dict(principal="User:alice", operation="all", resource=kind, name="@team/", pattern="prefixed")
+                                for kind in ("queue", "exchange")])
+    c.call("putPolicy", as_user="alice", vhost="team", policy="team.limits", pattern="^team[.]", settings={"max-attempts": "7"})
     return [call("listAcls"), call("getRole", role="team"), call("listPermissions"), call("listQuotas"),
             call("getTopic", as_user="alice", topic="team.events"), call("getQueue", queue="team.work")]
 
@@ -252,6 +257,7 @@ def join_classic_group(c, group):
 def groups(c):
     c.kafka("OffsetCommit", 8, "group_id=prüfer topics.name=plain topics.partitions.partition_index=1 topics.partitions.committed_offset=1 "
             "topics.partitions.committed_leader_epoch=1 topics.partitions.committed_metadata=note")
+    c.kafka("OffsetCommit", 2, f"group_id=retained retention_time_ms={9000 * HOUR_MS} topics.name=plain topics.partitions.committed_offset=3")
     classic = join_classic_group(c, "classic")
     join_classic_group(c, "consumer")  # The next member converts this group.
     join_classic_group(c, "empty")
@@ -265,7 +271,7 @@ def groups(c):
         c.native("JOIN_GROUP", "JoinGroup", dict(group="native", member_id=name, instance_id=name, pattern="plain",
                                                  session_timeout_ms=HOUR_MS, revocation_timeout_ms=HOUR_MS))
         c.wait(600)
-    return [call("listGroups"), *(call("getGroup", group=name) for name in ("prüfer", "classic", "consumer", "native")),
+    return [call("listGroups"), *(call("getGroup", group=name) for name in ("prüfer", "retained", "classic", "consumer", "native")),
             probe("kafka", "OffsetFetch", 7, "group_id=prüfer topics=null"), probe("kafka", "Heartbeat", 3, classic)]
 
 
@@ -316,6 +322,61 @@ def leases_and_dead_letters(c):
 
 
 @part
+def dead_letter_exchanges(c):
+    """One dead letter waits for a route, one has waited until it was purged, and a third was too large for one of its targets."""
+    c.call("putExchange", exchange="letters", type="direct")
+    for name in "unrouted", "abandoned", "copied":
+        strategy = {} if name == "copied" else {"dead-letter-strategy": "at-least-once", "overflow": "reject-publish", "max-length": "9"}
+        create_queue(c, name, {"dead-letter-exchange": "letters", "dead-letter-routing-key": name, **strategy}, 1)
+    create_queue(c, "accepting")
+    create_queue(c, "declining", {"max-message-bytes": "1"})
+    for target in "accepting", "declining":
+        c.call("bind", exchange="letters", destination=target, routing_key="copied")
+    for name in "unrouted", "abandoned", "copied":
+        settle(c, name, "dead")
+    c.wait(1000)
+    c.call("purgeQueue", queue="abandoned", all=True)
+    return [*(call("getQueue", queue=name) for name in ("unrouted", "abandoned")), *queue_probes("accepting", "declining"),
+            call("bind", exchange="letters", destination="accepting", routing_key="unrouted"), probe("wait", 5000),
+            call("getQueue", queue="accepting")]
+
+
+@part
+def reopened_records(c):
+    """An attached queue reopens a record with an edit, and rejects the redrive of one that its topic has deleted."""
+    create_topic(c, "reopened")
+    create_queue(c, "reopening", {"topic": "reopened", "start": "earliest"})
+    for value in "trimmed", "edited":
+        c.call("produceRecord", topic="reopened", value=value)
+        settle(c, "reopening", "dead")
+    c.call("trimTopic", topic="reopened", partition=0, offset=1)
+    c.wait(1000)
+    c.call("editDeadLetter", queue="reopening.dead", partition=0, offset=1, value="repaired")
+    c.call("startRedrive", queue="reopening.dead", id="00000000000000b1")
+    c.wait(2000)
+    return [call("listRedrives", queue="reopening.dead"), *queue_probes("reopening", "reopening.dead")]
+
+
+@part
+def message_history(c):
+    create_queue(c, "traced", {"jitter": "0"}, 1, headers={"correlation-id": "traced"})
+    settle(c, "traced", "retry", delay_ms=100, error="für später")
+    settle(c, "traced")
+    return [call("getTrace", id="traced")]
+
+
+@part
+def policy_periods(c):
+    """Each message keeps the `ttl` that the policy had when it arrived."""
+    create_queue(c, "periods", messages=1)
+    for ttl in "30d", "20d":
+        c.call("putPolicy", policy="periods", pattern="^periods$", settings={"ttl": ttl})
+        c.wait(500)
+        c.call("publishToQueue", queue="periods", value=ttl)
+    return queue_probes("periods")
+
+
+@part
 def delays_and_priorities(c):
     create_queue(c, "delayed", messages=1, delay_ms=200)
     for i in range(10):
@@ -358,9 +419,11 @@ def queue_changes(c):
 def routing(c):
     for vhost in "other", "deleted":
         c.call("putVhost", vhost=vhost)
-    c.call("putVhost", vhost="other", default_queue_type="quorum")
+    c.call("putVhost", vhost="other", default_queue_type="quorum", description="für andere", tags="a,b")
     c.call("deleteVhost", vhost="deleted")
     c.http("PUT", "/api/queues/%2F/routed", {"durable": True, "arguments": {"x-queue-type": "quorum", "x-dead-letter-exchange": "fanout"}})
+    c.http("PUT", "/api/queues/%2F/strategy", {"durable": True, "arguments": {
+        "x-queue-type": "quorum", "x-dead-letter-exchange": "fanout", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}})
     exchanges = {"fanout": ("fanout", {}), "direct": ("direct", {"alternate-exchange": "fanout"}), "topic": ("topic", {}),
                  "headers": ("headers", {}), "by-header": ("x-consistent-hash", {"hash-header": "h"}),
                  "by-property": ("x-consistent-hash", {"hash-property": "message_id"}), "deleted": ("direct", {})}
@@ -372,6 +435,7 @@ def routing(c):
     c.call("bind", exchange="direct", destination="topic", to_exchange=True, routing_key="2")
     c.call("unbind", exchange="deleted", destination="routed", routing_key="1")
     c.call("deleteExchange", exchange="deleted", if_unused=True)
+    c.call("putExchange", exchange="delaying", type="fanout", delayed=True)
     for path in "policies/%2F/limits", "policies/%2F/deleted", "operator-policies/%2F/cap":
         c.http("PUT", "/api/" + path, {"pattern": "^routed$", "priority": len(path), "apply-to": "queues", "definition": {"max-length": 99}})
     c.call("deletePolicy", policy="deleted")
@@ -379,7 +443,8 @@ def routing(c):
         "content_type": "text/plain", "timestamp": 1700000000, "headers": {"number": -7, "real": 0.1, "list": [True, "ä"]}}})
     return [call("listVhosts"), call("listExchanges"), call("listBindings"), call("listPolicies"),
             probe("http", "POST", "/api/queues/%2F/routed/get", {"count": 1, "ackmode": "ack_requeue_false", "encoding": "auto"}),
-            call("publishToExchange", exchange="headers", value="x", headers={"h": "ä"}), call("getQueue", queue="routed")]
+            call("publishToExchange", exchange="headers", value="x", headers={"h": "ä"}), call("getQueue", queue="routed"),
+            call("getQueue", queue="strategy")]
 
 
 def slow_changes(c):
@@ -407,6 +472,22 @@ def slow_changes(c):
         c.call("publishToQueue", queue="middle", value="an active log deletes what it knows of the other two")
         settle(c, "middle")
     return [probe("kafka", "DescribeProducers", 0, "topics.name=expired topics.partition_indexes=0"), *queue_probes("relocated", "middle")]
+
+
+def accept_losses(c, **choices):
+    for loss in c.call("listLosses")["items"]:
+        if loss["state"] == "open":
+            c.call("acceptLoss", id=loss["id"], revision=loss["revision"], **choices)
+    c.wait(5000)
+
+
+def report_rare_losses(c, raft_group_id):
+    """Submits the reports of nodes whose faults take several hosts and exact timing. The fork stays open, and the log jumps."""
+    transactions = [dict(producer_id=number, producer_epoch=1, first_offset=number, transactional_id=f"lost {number}") for number in (1, 2)]
+    c.submit(report_loss=dict(kind=LOSS_HOLE, first_index=1, end_index=2, node_id=1, time_ms=c.now_ms(), is_final=True, transactions=transactions))
+    accept_losses(c, commit=[1], abort=[2])
+    c.submit(report_loss=dict(kind=LOSS_FORK, occurrence=1, node_id=1, time_ms=c.now_ms(), is_final=True, suspects=[1], offset_jump=1000))
+    c.submit(record_loss=dict(time_ms=c.now_ms(), offset_jump=1000, raft_group_ids=[raft_group_id]))
 
 
 # ---- the other protocols ----

@@ -59,6 +59,6 @@ def problems(cases, reports):
     missing = {*FILES, *members.values(), *(field for report in reports for field in report["fields"])} - found
     excused = set(re.sub("#.*", "", ABSENT.read_text()).split())
     for kind in sorted(missing - excused):
-        yield f"no golden set has {kind}: add it to history.py, and write the set of its feature level; before 1.0.0, list it in {ABSENT.name}"
+        yield f"no golden set has {kind}: add it to history.py and write the set of the next release, or give a reason in {ABSENT.name}"
     for kind in sorted(excused - missing):
         yield f"remove {kind} from {ABSENT.name}, because it is in a golden set or does not exist"

@@ -10,7 +10,8 @@ from golden.data.sets import VOLATILE, content_of
 # A node may overwrite or remove these files once it has read them. It may only append to the others.
 REPLACED = re.compile(r"/(addresses|clean|journal|journal\.copy|[^/]*\.wal|[^/]*\.wal\.region|restore/.*)$")
 INDEX_HEADER_BYTES = 64  # A replay of the WAL writes this header and the segment again.
-EXPECTED_WARNINGS = re.compile("insecure is set|secrets-key-file is not set|bypasses access control|restored consumer group lacks offsets")
+EXPECTED_WARNINGS = re.compile("insecure is set|secrets-key-file is not set|bypasses access control|restored consumer group lacks offsets"
+                               '|queue="unrouted".*a dead letter waits|the cluster time differs from most clocks')
 
 
 def is_recorded(expected, path, row, keys):
@@ -33,8 +34,7 @@ def drop_later_rows(probe, result, expected):
 
 
 def undo_passed_skips(probe, result, expected):
-    """In 1.0.0-rc.1, OffsetFetch did not pass the skip of a restore. getGroup still shows the stored offset.
-    A newer set omits the offset after a skip, which depends on the time."""
+    """In 1.0.0-rc.1, OffsetFetch did not pass the skip of a restore. getGroup still shows the stored offset."""
     for t, topic in enumerate(result.get("topics", ()) if probe[0] == "kafka" and probe[1][0] == "OffsetFetch" else ()):
         for p, row in enumerate(topic["partitions"]):
             if row["committed_offset"] > 2**40 and row["committed_leader_epoch"] == -1:
@@ -65,11 +65,15 @@ def drop_settlement_result(probe, result, expected):
     return None if expected.get("result") == "null" and result == {"result": "settled"} else result
 
 
+# These undo the intended changes of results since a release, and apply only to its set.
+ADAPTERS = {"1.0.0-rc.1": (drop_later_rows, undo_passed_skips, drop_cached_records, drop_settlement_result)}
+
+
 def content_problems(c, case):
     """Ignores values that the record lacks, because later versions add fields."""
     for probe, expected in case.content:
         result = ask(c, probe)
-        for adapt in drop_later_rows, undo_passed_skips, undo_passed_time, drop_cached_records, drop_settlement_result:
+        for adapt in undo_passed_time, *ADAPTERS.get(case.release, ()):
             result = adapt(probe, result, expected)
         actual = content_of(result)
         lines = [f"  - {path} = {value}\n  + {path} = {actual.get(path, '(missing)')}"

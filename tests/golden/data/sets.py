@@ -22,7 +22,10 @@ VOLATILE = re.compile(r"""\.(
         | ticket | ts | verified_ms | damage\.\d+\.message | nodes\.\d+\.(leaders | max_feature_level | uptime_ms | version))
 )$""", re.X)
 
-OUTDATED = {"level-1.tar.xz": ("data/groups/*/*.trace",)}  # See Case.outdated.
+# The releases that have a set, oldest first, with their feature levels.
+RELEASES = {"1.0.0-rc.1": 1, "1.0.0-rc.2": 1}
+SUFFIX = ".tar.xz"
+OUTDATED = {"1.0.0-rc.1": ("data/groups/*/*.trace",)}  # See Case.outdated.
 
 
 def comparable(value):
@@ -46,7 +49,12 @@ class Case:
     time_ms: int
     starts: list
     content: list = dataclasses.field(default_factory=list)  # Pairs of a probe and its content_of.
-    outdated: tuple = ()  # The kinds of derived files that nodes rebuild, because their version has changed since.
+    release: str = ""  # The name of its set.
+
+    @property
+    def outdated(self):
+        """The kinds of derived files that nodes rebuild, because their version has changed since."""
+        return OUTDATED.get(self.release, ())
 
     def open(self, c):
         c.run("set_clocks", ms=self.time_ms)
@@ -82,7 +90,7 @@ def load(path):
             name, file = info.name.split("/", 1)
             directories.setdefault(name, {})[file] = None if info.isdir() else tar.extractfile(info).read()
     for name, files in directories.items():
-        case = cases[name] = Case(files, *json.loads(files.pop("start.json")), outdated=OUTDATED.get(path.name, ()))
+        case = cases[name] = Case(files, *json.loads(files.pop("start.json")), release=path.name.removesuffix(SUFFIX))
         for line in files.pop("content.txt").decode().splitlines():
             if line.startswith(" "):
                 case.content[-1][1].update([line.strip().split(" = ", 1)])

@@ -17,6 +17,7 @@ FLAGS = ["--data-dir=/data", "--cluster-id=golden", "--insecure=true", "--listen
          "--retention-check=500ms", "--cleaner-check=500ms", "--archive-interval=5s", "--rack=east", "--disks-encrypted=true"]
 FOUNDER = [*FLAGS, "--peers=1@n1:9292"]
 ARCHIVE = ["--archive=s3://backups/shop?endpoint=http://bucket.test", "--archive-key-file=/archive.key"]
+SMALL_JUMP = "--unsafe-offset-jump=1000"
 KEY = "--secrets-key-file=/secrets.key"
 # With these thresholds reduced, a few records fill files and objects that would otherwise need megabytes.
 SMALL = ["ID_CHUNK", "SIDE_RUN", "TRACE_BLOCK", "REMOTE", "SEGMENT_INDEX"]
@@ -41,6 +42,12 @@ def start(c, host, flags, small_thresholds=SMALL):
 def wipe(c, host):
     c.stop(host)
     c.run("remove_directory", host=host, path="/data")
+
+
+def replace_disk(c, host, files):
+    wipe(c, host)
+    for path, content in sorted(files.items()):
+        c.put(host, path, content)
 
 
 def capture(c, starts):
@@ -99,6 +106,7 @@ def membership(c):
         join(host)
     ids = sorted(node["id"] for node in c.call("getCluster")["nodes"])
     c.call("setReplicationFactor", topic="compacted", replicas=4)
+    c.call("createTopic", name="replaced", assignment=[{"replicas": [ids[1]]}])
     c.call("decommissionNode", node=ids[3], shrink=True)
     c.until(lambda: len(c.call("getCluster")["nodes"]) == 3, "the node has left")
     c.stop(5)
@@ -106,6 +114,8 @@ def membership(c):
     c.wait(SETTLE_MS)
     join(3, f"--node-id={ids[1]}", f"--replaces={ids[1]}")
     c.wait(SETTLE_MS)
+    history.accept_losses(c)
+    c.call("createTopic", name="spared", partitions=1, replicas=2)
     c.call("pauseBalancer")
     c.call("createTopic", name="moving", assignment=[{"replicas": [1]}])
     c.call("drainNode", node=ids[2])
@@ -114,7 +124,7 @@ def membership(c):
     c.disconnect()
     c.wait(SETTLE_MS)
     return [call("getCluster"), call("getPlacement", topic="moving"), call("getPlacement", topic="recovered"), call("getTrace", id="none"), call("listTopics"),
-            *history.topic_probes("recovered"), *compacted]
+            call("listLosses"), call("getTopic", topic="spared"), *history.topic_probes("recovered"), *compacted]
 
 
 def old_age(c):
@@ -126,7 +136,7 @@ def old_age(c):
 
 def incidents(c):
     """A restored cluster that is still paused. An old copy of its disk has taken over its archive, which has a damaged object."""
-    flags = [*FOUNDER, "--cores=1", *ARCHIVE, "--archive-verify-interval=10s"]
+    flags = [*FOUNDER, "--cores=1", *ARCHIVE, "--archive-verify-interval=10s", SMALL_JUMP]
     with Cluster(c.driver, SEED + 1) as lost:
         start(lost, 1, flags)
         history.create_topic(lost, "survivor")
@@ -139,13 +149,10 @@ def incidents(c):
     copy = c.files(1)
     c.call("produceRecord", topic="survivor", value="lost")
     c.wait(2 * SETTLE_MS)
-    wipe(c, 1)
-    for path, content in sorted(copy.items()):
-        c.put(1, path, content)
+    replace_disk(c, 1, copy)
     start(c, 1, flags, [*SMALL, "ARCHIVE"])
     c.wait(SETTLE_MS)
-    rollback = c.call("listLosses")["items"][0]
-    c.call("acceptLoss", id=rollback["id"], revision=rollback["revision"])
+    history.accept_losses(c)
     c.call("takeOverBackup")
     c.wait(SETTLE_MS)
     c.call("deleteTopic", topic="deleted")
@@ -156,6 +163,79 @@ def incidents(c):
     c.disconnect()
     c.wait(6 * SETTLE_MS)
     return [call("getRestore"), call("getBackup"), call("getTrace", id="none"), *history.topic_probes("survivor")]
+
+
+def clock_step(c):
+    """A host with an archive, whose clock has jumped by an hour."""
+    start(c, 1, [*FOUNDER, "--cores=1", *ARCHIVE])
+    history.create_topic(c, "stepped")
+    for step_ms in history.HOUR_MS, 0:
+        c.call("produceRecord", topic="stepped", value="an hour apart")
+        c.run("set_clocks", ms=c.now_ms() + step_ms)
+        c.wait(3 * SETTLE_MS)
+    c.disconnect()
+    return [call("getBackup"), call("getTrace", id="none"), *history.topic_probes("stepped")]
+
+
+def find_in_segments(files, text):
+    """Returns the path of the segment with this text, and the text's position in it."""
+    for path, content in files.items():
+        if path.endswith(".log") and text in content:
+            return path, content.index(text)
+    raise Failure(f"no segment has {text}")
+
+
+def lose_most_tails(c):
+    """Two of a partition's three hosts lose their WAL, so they cannot tell where its log has ended. The metadata keeps a majority."""
+    def join(host):
+        start(c, host, [*FLAGS, "--join=n1:9292", f"--advertise-host=n{host}", "--cores=1", SMALL_JUMP], ())
+
+    for host in 2, 3, 4, 5:
+        join(host)
+    c.call("createTopic", name="uncertain", assignment=[{"replicas": [1, 4, 5]}])
+    c.call("produceRecord", topic="uncertain", value="before the loss")
+    c.wait(SETTLE_MS)
+    for host in 4, 5:
+        replace_disk(c, host, {path: content for path, content in c.files(host).items() if not path.endswith(".wal")})
+    founder = c.stop(1)  # A leader that stays up would repair the hosts one after the other.
+    for host in 4, 5:
+        join(host)
+    c.start(**founder)
+    c.wait(2 * SETTLE_MS)
+
+
+def losses(c):
+    """A crash has left only replicas with holes and without their tails, and an operator has accepted that."""
+    flags = [flag for flag in FOUNDER if not flag.startswith("--wal")]
+    flags += ["--cores=1", "--wal-bytes=0", SMALL_JUMP]  # A replay of the WAL would repair the segments.
+    topics = "hole", "torn", "jumped"
+    start(c, 1, flags, ())
+    for topic in topics:
+        history.create_topic(c, topic)
+        for value in "first", f"second of {topic}", "last":
+            c.call("produceRecord", topic=topic, value=value)
+    history.create_queue(c, "doubted", messages=3, headers={"correlation-id": "doubted"})
+    history.settle(c, "doubted", "retry", delay_ms=history.HOUR_MS, error="in a state entry")
+    history.settle(c, "doubted")
+    c.wait(SETTLE_MS)
+
+    files = c.files(1)
+    for text in b"second of hole", b"in a state entry":
+        path, position = find_in_segments(files, text)
+        files[path] = files[path][:position] + b"?" + files[path][position + 1:]
+    path, position = find_in_segments(files, b"second of torn")
+    replace_disk(c, 1, files | {path: files[path][:position]})
+    start(c, 1, flags, ())
+    history.accept_losses(c)
+    history.report_rare_losses(c, int(find_in_segments(files, b"second of jumped")[0].split("/")[-2], 16))
+    c.wait(SETTLE_MS)
+    for topic in topics:
+        c.call("produceRecord", topic=topic, value="after the loss")
+    c.call("pauseBalancer")
+    lose_most_tails(c)
+    c.disconnect()
+    return [call("listLosses"), call("getTrace", id="none"), *(p for topic in (*topics, "uncertain") for p in history.topic_probes(topic)),
+            *history.queue_probes("doubted")]
 
 
 def lasting(result, case):
@@ -219,6 +299,6 @@ def write(driver):
         c.wait(10000)
         standby = capture(c, {1: c.stop(1)})
     cases["standby"] = record_restored(driver, standby, probe("promote"), cases["killed"])
-    for other in membership, old_age, incidents:
+    for other in membership, old_age, incidents, clock_step, losses:
         cases[other.__name__ + "-killed"], cases[other.__name__ + "-stopped"] = killed_and_stopped(driver, other)
     return cases
