@@ -1,6 +1,6 @@
 /* The versions of everything that nodes send to each other and store.
  *
- * The formats of version 1.0 are feature level 1, and every later addition needs a higher one (features.h,
+ * The formats of 1.0.0-rc.2 are feature level 1, and every later addition needs a higher one (features.h,
  * docs/internals/feature-levels.md). A binary supports a range of levels. The cluster has one level, which is
  * stored in the cluster metadata (metadata_feature_level) and only rises. Invariants:
  *
@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 enum {
-    /* Changing one of these two would rule out a rolling upgrade, so they stay the same from 1.0.0 on. The
+    /* Changing one of these two would rule out a rolling upgrade, so they stay the same in all of 1.x. The
      * handshake rejects a peer with another protocol (rpc/inbound.c), and a node rejects a directory with
      * another format (storage/identity.c). The clients' protocol has its own version (proto/frame.h). */
     PEER_PROTOCOL_VERSION = 2, /* 1.0.0-rc.1 had version 1. */
