@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # release.sh BUILD_DIR OUTPUT_DIR KEY [IMAGE]: makes all files of a release from one set of built programs, and publishes nothing.
-# KEY signs the checksums (sign.sh). IMAGE is the name of the image, which the chart then refers to.
+# KEY signs the checksums (sign.sh). IMAGE is the name of the image, which the chart then refers to. With DEBIAN_SOURCES=1, it
+# also downloads the source of the bundled packages (debian_sources.sh).
 set -euo pipefail
 build=$(realpath "$1") output=$(realpath -m "$2") key=$3 source=$(realpath "$(dirname "$0")/..")
 . "$source/packaging/libraries.sh"
@@ -74,6 +75,7 @@ add_debian_packages
 add_chart
 "$source/packaging/worker_libraries.sh" "$files"
 add_bill_of_materials
+[ -z "${DEBIAN_SOURCES:-}" ] || "$source/packaging/debian_sources.sh" "$files"/*.cdx.json "$files/$name-debian-sources.tar.gz"
 (cd "$files" && sha256sum -- * >"$work/SHA256SUMS" && mv "$work/SHA256SUMS" .)
 "$source/packaging/sign.sh" "$key" <"$files/SHA256SUMS" >"$files/SHA256SUMS.sig"
 mv "$files" "$output"
