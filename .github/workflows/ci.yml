@@ -90,7 +90,10 @@ jobs:
       image: rust:1.100-bookworm # Debian 12 has older releases of all the languages that the clients use.
       options: --privileged --init --volume /tmp --shm-size 2g
     steps:
-      - *checkout
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # The upgrade test builds the previous release from the history.
       - *trust
       - *micromamba
       - *python
@@ -125,7 +128,7 @@ jobs:
       - *checkout
       - run: ./run sim --minutes 240 --jobs "$(nproc)" # The first seed comes from the clock.
 
-  # Only this job sees the key, so it uses no action of a third party. It attaches the files to the run, and creates no release.
+  # Only this job sees the key, so it uses no action of a third party, and its token can only read.
   release:
     if: github.ref_type == 'tag'
     needs: change
@@ -144,18 +147,40 @@ jobs:
         run: |
           grep -qF "set(FLOTILLA_VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt ||
             { echo "The tag $GITHUB_REF_NAME is not the version in CMakeLists.txt; correct one of them." >&2; exit 1; }
-      - name: Build and sign
+      - name: Update the packages # The release bundles some of them, and the mirrors have the source of only the current versions.
+        run: apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get upgrade -y -q
+      - id: build
+        name: Build and sign
         env:
           RELEASE_KEY: ${{ secrets.RELEASE_KEY }}
-          RELEASE_IMAGE: ${{ vars.RELEASE_IMAGE }}
         run: |
           key=$(mktemp)
           trap 'rm "$key"' EXIT
           printf '%s\n' "$RELEASE_KEY" >"$key"
           unset RELEASE_KEY
-          ./run release --key "$key" --image "${RELEASE_IMAGE:-localhost/flotilla}:${GITHUB_REF_NAME#v}"
+          ./run release --key "$key" --sources --image "ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
       - uses: actions/upload-artifact@v6
         with:
           name: flotilla-${{ github.ref_name }}
           path: build/artifacts
           if-no-files-found: error
+          overwrite: true
+
+  # Only this job can write. It does not see the key, and runs nothing that was built. The runner has gh, skopeo and helm.
+  publish:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    concurrency: publish-${{ github.ref_name }}
+    steps:
+      - *checkout
+      - uses: actions/download-artifact@v7
+        with:
+          name: flotilla-${{ github.ref_name }}
+          path: build/artifacts
+      - run: packaging/publish.sh build/artifacts release-key.pub
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -17,6 +17,7 @@ test(packaging/workflow COMMAND test_workflow.sh ${FLOTILLA_VERSION})
 test(packaging/reproducible LONG HEAVY COMMAND test_reproducible.sh ${BUILD})
 set_tests_properties(packaging/reproducible PROPERTIES TIMEOUT 10800) # It makes two production builds.
 test(packaging/worker_libraries LONG NEEDS ${PROGRAMS} COMMAND test_worker_libraries.sh ${BUILD})
+test(packaging/publish LONG COMMAND test_publish.sh)
 test(packaging/site LONG COMMAND test_site.py)
 test(packaging/release LONG HEAVY NEEDS ${INSTALLED} COMMAND test_release.sh ${BUILD})
 # These run ninja, cpack or `cmake --install`, which write to the build directory.
