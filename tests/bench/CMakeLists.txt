@@ -46,25 +46,35 @@ if(RABBITMQ_FOUND)
   set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   test(bench/queues LONG HEAVY NEEDS bench_queues flotillad
        COMMAND queues/with_perftest.sh ${BUILD} --duration 2s --jvm-warm-up 1s --no-warm-up --queues 5 --kills 1 --delayed 100000)
-  test(bench/rabbitmq LONG ALONE NEEDS bench_queues flotillad COMMAND compare/rabbitmq --build ${BUILD} --seconds 2 --warm-up 1)
 endif()
 
 test(bench/features LONG HEAVY NEEDS ${PROGRAMS} COMMAND features/run --build ${BUILD} --smoke)
 test(bench/backup LONG HEAVY NEEDS ${PROGRAMS}
      COMMAND backup.py ${BUILD} --seconds 1 --rounds 1 --mebibytes 16 --partitions 50 --interval 500ms)
 test(bench/size LONG HEAVY NEEDS flotillad COMMAND size/run ${BUILD} --scale 0.01)
-test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND nats/run --build ${BUILD} --seconds 0.3)
-foreach(name jms pulsar)
-  test(bench/${name} LONG HEAVY NEEDS ${PROGRAMS} sync_meter COMMAND brokers/run ${name} --build ${BUILD} --seconds 0.3 --warm-up 0)
+
+# The comparison (./run bench compare). Such short runs leave the published results alone.
+add_executable(bench_limit_load compare/loads/limit.c)
+target_link_libraries(bench_limit_load PRIVATE bench_support)
+set_target_properties(bench_limit_load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+set(SHORT_COMPARISON compare/run --build ${BUILD} --seconds 1 --warm-up 1 --runs 1 --only)
+test(bench/figures COMMAND compare/test_figures.py)
+test(bench/limit LONG HEAVY NEEDS ${PROGRAMS} bench_limit_load COMMAND ${SHORT_COMPARISON} limit)
+test(bench/nats LONG HEAVY NEEDS ${PROGRAMS} COMMAND ${SHORT_COMPARISON} nats)
+test(bench/rabbitmq LONG ALONE NEEDS ${PROGRAMS} COMMAND ${SHORT_COMPARISON} rabbitmq)
+foreach(name artemis pulsar)
+  test(bench/${name} LONG HEAVY NEEDS ${PROGRAMS} sync_meter COMMAND ${SHORT_COMPARISON} ${name})
 endforeach()
 
-# The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
+# The benchmarks of librdkafka are built only if it is installed.
 if(RDKAFKA_FOUND)
   add_executable(bench_kafka bench_kafka.c kafka_client.c kafka_consume.c
                              kafka_failover.c host.c kafka_stub.c sample_batch.c)
   target_link_libraries(bench_kafka PRIVATE PkgConfig::RDKAFKA proto Threads::Threads)
-  set_target_properties(bench_kafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  test(bench/kafka LONG ALONE NEEDS ${PROGRAMS} bench_kafka COMMAND compare/kafka --build ${BUILD} --seconds 1 --warm-up 1)
+  add_executable(bench_kafka_load compare/loads/kafka.c kafka_client.c)
+  target_link_libraries(bench_kafka_load PRIVATE PkgConfig::RDKAFKA proto)
+  set_target_properties(bench_kafka bench_kafka_load PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  test(bench/kafka LONG ALONE NEEDS ${PROGRAMS} bench_kafka_load COMMAND ${SHORT_COMPARISON} kafka)
 endif()
 add_executable(bench_protocols bench_protocols.c raw_producer.c host.c sample_batch.c
                                ${TESTS}/cluster/support/raw.c)

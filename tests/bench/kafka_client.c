@@ -1,5 +1,6 @@
 /* Creates librdkafka clients and topics, sends records and counts their deliveries. */
 #include "tests/bench/kafka_client.h"
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +38,20 @@ void meter_add_latency(struct meter *m, double ms)
     m->latencies_ms[m->latency_count++] = ms;
 }
 
+static int by_value(const void *a, const void *b)
+{
+    double x = *(const double *)a, y = *(const double *)b;
+    return x < y ? -1 : x > y;
+}
+
+double meter_quantile_ms(struct meter *m, double quantile)
+{
+    if (m->latency_count == 0)
+        meter_die("latency", "no record was measured");
+    qsort(m->latencies_ms, m->latency_count, sizeof(double), by_value);
+    return m->latencies_ms[(size_t)((double)(m->latency_count - 1) * quantile)];
+}
+
 /* Counts a delivery. The message's opaque pointer holds its intended send time in microseconds. */
 static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
@@ -69,13 +84,24 @@ rd_kafka_t *meter_client(struct meter *m, rd_kafka_type_t type, const char *ling
         set(conf, "enable.auto.commit", "false");
         set(conf, "enable.partition.eof", "true");
         set(conf, "queued.min.messages", "1000000");
-        set(conf, "queued.max.messages.kbytes", "262144");
+        /* The queue holds a complete topic, because librdkafka pauses for up to a second once it is full. */
+        set(conf, "queued.max.messages.kbytes", "1048576");
+        /* A fetch that waits at the end of one partition holds up the others of its node. */
+        set(conf, "fetch.wait.max.ms", "5");
         set(conf, "fetch.message.max.bytes", "4194304");
     }
     rd_kafka_t *client = rd_kafka_new(type, conf, reason, sizeof(reason));
     if (client == NULL)
         meter_die("client", reason);
     return client;
+}
+
+static void await_result(rd_kafka_queue_t *queue, const char *operation)
+{
+    rd_kafka_event_t *event = rd_kafka_queue_poll(queue, 30000);
+    if (event == NULL || rd_kafka_event_error(event) != 0)
+        meter_die(operation, event != NULL ? rd_kafka_event_error_string(event) : "no response");
+    rd_kafka_event_destroy(event);
 }
 
 void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions)
@@ -87,14 +113,23 @@ void meter_create_topic(struct meter *m, char topic[TOPIC_SIZE], int partitions)
     rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
     rd_kafka_NewTopic_t *wanted = rd_kafka_NewTopic_new(topic, partitions, REPLICAS, reason, sizeof(reason));
     rd_kafka_CreateTopics(client, &wanted, 1, NULL, queue);
-    rd_kafka_event_t *event = rd_kafka_queue_poll(queue, 30000);
-    if (event == NULL || rd_kafka_event_error(event) != 0)
-        meter_die("create topic", event != NULL ? rd_kafka_event_error_string(event) : "no response");
-    rd_kafka_event_destroy(event);
+    await_result(queue, "create topic");
     rd_kafka_NewTopic_destroy(wanted);
     rd_kafka_queue_destroy(queue);
     rd_kafka_destroy(client);
     sleep(1); /* Give every node time to learn the new partitions' leaders. */
+}
+
+void meter_delete_topic(struct meter *m, const char *topic)
+{
+    rd_kafka_t *client = meter_client(m, RD_KAFKA_PRODUCER, "0");
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
+    rd_kafka_DeleteTopic_t *unwanted = rd_kafka_DeleteTopic_new(topic);
+    rd_kafka_DeleteTopics(client, &unwanted, 1, NULL, queue);
+    await_result(queue, "delete topic");
+    rd_kafka_DeleteTopic_destroy(unwanted);
+    rd_kafka_queue_destroy(queue);
+    rd_kafka_destroy(client);
 }
 
 void meter_send(rd_kafka_t *client, const char *topic, const void *value, size_t size, double intended_s)
@@ -113,11 +148,43 @@ void meter_send(rd_kafka_t *client, const char *topic, const void *value, size_t
         meter_die("produce", rd_kafka_err2str(error));
 }
 
+void meter_poll_until(rd_kafka_t *producer, double due_s)
+{
+    /* librdkafka's timeouts are whole milliseconds, which would add to the measured latencies. */
+    for (double left_s; (left_s = due_s - meter_now_s()) > 0;) {
+        if (left_s >= 1e-3) {
+            rd_kafka_poll(producer, (int)(left_s * 1e3));
+        } else {
+            usleep(left_s < 1e-4 ? (unsigned)(left_s * 1e6) : 100);
+            rd_kafka_poll(producer, 0);
+        }
+    }
+}
+
+void meter_flush(struct meter *m, rd_kafka_t *producer)
+{
+    if (rd_kafka_flush(producer, 120000) != 0 || m->failed > 0)
+        meter_die("produce", "some records were not acknowledged");
+}
+
+void meter_produce(struct meter *m, rd_kafka_t *producer, const char *topic, double seconds, uint64_t count)
+{
+    char *value = meter_random_value(1024);
+    meter_begin(m);
+    double end = meter_now_s() + seconds;
+    for (uint64_t n = 0; n < count && meter_now_s() < end; n++) {
+        meter_send(producer, topic, value, 1024, 0);
+        rd_kafka_poll(producer, 0);
+    }
+    meter_flush(m, producer);
+    free(value);
+}
+
 void meter_begin(struct meter *m)
 {
     m->acked = m->failed = 0;
     m->latency_count = 0;
-    m->measure_from = meter_now_s() + m->warm_up_s;
+    m->measure_from = INFINITY;
 }
 
 char *meter_random_value(size_t size)

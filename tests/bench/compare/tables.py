@@ -2,11 +2,13 @@
 """Writes the comparisons in README.md and docs/performance.md from results.json and pauses.json in tests/bench/compare."""
 import argparse
 import json
-import math
+import re
 import sys
 import textwrap
 from pathlib import Path
 from typing import NamedTuple
+
+from bench.compare import figures
 
 RESULTS = Path(__file__).resolve().with_name("results.json")
 PAUSES = RESULTS.with_name("pauses.json")
@@ -16,50 +18,46 @@ CLEARLY_LONGER_S = 1
 PROSE_WIDTH = 110
 BUSY_LOAD_PER_CORE = 4
 BUSY_CPU_SHARE = 0.25
-JVM_WARM_UP_MIN_S = 20
+OVERLAP = "≈"
+LIMIT = "Limit"  # The entry of the results that is not a broker.
 
 
 class Broker(NamedTuple):
-    benchmark: str  # Its name for ./run bench.
     setup: str
-    headline: str  # The row that the README shows besides the worst one.
-    uses_jvm: bool = True  # In the broker or in the client.
+    headline: str  # The load whose throughput the README shows besides the weakest row.
 
 
 BROKERS = {
-    "Kafka": Broker("kafka", "three nodes, no sync", "produce 1 KiB"),
-    "RabbitMQ": Broker("rabbitmq", "three nodes", "one queue: throughput"),
-    "NATS": Broker("nats", "three nodes, no sync", "publish 1 KiB via leader", uses_jvm=False),
-    "Pulsar": Broker("pulsar", "one node", "unbatched: throughput"),
-    "Artemis": Broker("jms", "one node", "asynchronous sender: throughput"),
+    "Kafka": Broker("three nodes, no sync", "produce"),
+    "RabbitMQ": Broker("three nodes", "one queue"),
+    "NATS": Broker("three nodes, no sync", "publish"),
+    "Pulsar": Broker("one node", "unbatched"),
+    "Artemis": Broker("one node", "asynchronous sender"),
 }
 
 
 def load():
     results = json.loads(RESULTS.read_text())
-    return {name: results[name] for name in BROKERS if name in results}
+    return {name: results[name] for name in (*BROKERS, LIMIT) if name in results}
 
 
-def compared(result):
-    """Leaves out the figures that only check the method."""
-    return [row for row in result["rows"] if not row["name"].endswith("of the client") and row["unit"] != "syncs/message"]
+def store(name, result):
+    text = json.dumps({**load(), name: result}, indent=1)
+    RESULTS.write_text(re.sub(r"{[^{}]*}|\[[^][{]*]", lambda innermost: json.dumps(json.loads(innermost[0])), text) + "\n")  # One line for each run.
+    write()
 
 
-def advantage(row):
-    """Returns how many times better Flotilla is. More is better for a rate, and less for everything else."""
-    dividend, divisor = (row["flotilla"], row["other"]) if row["unit"].endswith("/s") else (row["other"], row["flotilla"])
-    return dividend / divisor if divisor else math.inf
+def label(load_name, figure, unit):
+    return f"{load_name[0].upper()}{load_name[1:]}: {figure} ({unit})"
 
 
-def number(value):
-    return f"{float(f'{value:.3g}'):,.10g}"
+def cells(row, marks_worse=True):
+    marks = " **(worse)**" * (marks_worse and row.is_worse) + f" {OVERLAP}" * row.overlaps
+    return [label(row.load, row.figure.name, row.figure.unit), f"{row.ours}{marks}", str(row.theirs)]
 
 
-def cells(row):
-    unit = row["unit"].replace("us", "µs")
-    ours, theirs = number(row["flotilla"]), number(row["other"])
-    is_worse = advantage(row) < 1 and ours != theirs
-    return [f"{row['name'][0].upper()}{row['name'][1:]} ({unit})", ours + (" **(worse)**" if is_worse else ""), theirs]
+def stall_cells(load):
+    return [label(load["name"], "machine stalled", "% of each run"), figures.stalls(load["flotilla"]), figures.stalls(load["other"])]
 
 
 def table(labels, other, rows):
@@ -71,36 +69,40 @@ def conditions(results):
     def each(template):
         return " or ".join(sorted({template.format(**result) for result in results.values()}))
 
-    def runs(names):
-        return "" if len(names) == len(results) else f" for {', '.join(names)}"
-
-    text = (f"We measured each load once, for {each('{load_s}')} s. All nodes and the client shared one machine with {each('{machine[cores]}')} cores, so the ratios do not "
-            "carry over to larger clusters.\nFlotilla ran three nodes, and synced to disk before each confirmation.\n")
-    if busy := [name for name, result in results.items() if max(result[time]["cpu_share"] for time in ("before", "after")) > BUSY_CPU_SHARE]:
-        load_average = max(results[name][time]["load_average"] for name in busy for time in ("before", "after"))
-        text += f"**The machine was busy with other work (load average up to {load_average:g}), so the figures{runs(busy)} are unreliable.**\n"
-    if cold := [name for name, result in results.items() if BROKERS[name].uses_jvm and result["warm_up_s"] < JVM_WARM_UP_MIN_S]:
-        text += f"**The JVMs' warm-up was too short{runs(cold)}, which favours Flotilla.**\n"
+    text = (f"Flotilla {each('{version} (commit {commit})')} ran three nodes, and synced to disk before each confirmation. Each figure is the "
+            f"median of {each('{runs}')} alternating runs of {each('{run_s}')} s, with their range; {OVERLAP} marks ranges that overlap. All nodes and the "
+            f"client shared one machine with {each('{machine[cores]}')} cores, so the ratios do not carry over to larger clusters.\n")
+    if busy := [name for name, result in results.items() if max(result["other_work"]) > BUSY_CPU_SHARE]:
+        text += f"**The machine was busy with other work, so the figures for {', '.join(busy)} are unreliable.**\n"
     return text
 
 
 def short(results):
-    rows = []
+    results, lines = {name: result for name, result in results.items() if name in BROKERS}, []
     for name, result in results.items():
-        others = {row["name"]: row for row in compared(result)}
-        headline = others.pop(BROKERS[name].headline)
-        rows += [[f"{name} {result['versions'][name]} ({BROKERS[name].setup})", *cells(headline)], ["", *cells(min(others.values(), key=advantage))]]
+        rows = [(row, load) for load in result["loads"] for row in figures.rows(load)]
+        headline = next(row for row, _ in rows if row.load == BROKERS[name].headline)
+        lines.append([f"{name} {result['versions'][name]} ({BROKERS[name].setup})", *cells(headline)])
+        if others := [(row, load) for row, load in rows if row is not headline and row.advantage is not None]:
+            weakest, load = min(others, key=lambda pair: pair[0].advantage)
+            lines += [["", *cells(weakest)]] + ([["", *stall_cells(load)]] if weakest.figure.unit == "ms" else [])
     return (conditions(results) + "For each broker, the first row is throughput with messages of 1 KiB, and the second is Flotilla's weakest result among "
-            "[all the other measurements](docs/performance.md#comparison).\n\n" + table(["Against", "Measurement"], "The other", rows))
+            "[all the other measurements](docs/performance.md#comparison).\n\n" + table(["Against", "Measurement"], "The other", lines))
 
 
 def full(results):
     text = conditions(results)
     for name, result in results.items():
-        client = ", ".join(f"{program} {version}" for program, version in result["versions"].items() if program != name)
-        warm_up = f", after {result['warm_up_s']} s of warm-up" if result["warm_up_s"] else ""
-        text += (f"\n**{name} {result['versions'][name]}** ({BROKERS[name].setup}) with {client}{warm_up}; {result['date']}, commit {result['commit']}:\n\n"
-                 + table(["Measurement"], name, map(cells, compared(result))))
+        lines = []
+        for load in result["loads"]:
+            lines += [cells(row, marks_worse=name != LIMIT) for row in figures.rows(load)]
+            lines += [stall_cells(load)] if "p99_ms" in load["figures"] else []
+        if name == LIMIT:
+            title = "**This machine's limit**, which is the same replicated, synced I/O without a broker"
+        else:
+            client = ", ".join(f"{program} {version}" for program, version in result["versions"].items() if program != name)
+            title = f"**{name} {result['versions'][name]}** ({BROKERS[name].setup}) with {client}"
+        text += f"\n{title}; {result['date']}, commit {result['commit']}:\n\n" + table(["Measurement"], name, lines)
     return text
 
 
@@ -161,7 +163,9 @@ def replace_section(text, name, content):
 
 def rendered(page):
     """Returns the page's text with the stored results between its markers."""
-    text = replace_section(page.read_text(), "comparison", PAGES[page](load()))
+    text = page.read_text()
+    if results := load():
+        text = replace_section(text, "comparison", PAGES[page](results))
     return replace_section(text, "pauses", pauses(json.loads(PAUSES.read_text()))) if PAGES[page] is full else text
 
 

@@ -138,9 +138,9 @@ class Kafka(Cluster):
     name = "Kafka"
     rounds_max = 2  # Each failover or rebalance takes many seconds, and the targets do not depend on them.
 
-    def __init__(self, options, directory):
+    def __init__(self, options, directory, settings=()):
         super().__init__(options, directory)
-        self._processes = {}
+        self._processes, self._settings = {}, dict(settings)
 
     def _java(self, *arguments):
         return ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-cp", f"{self.options.jars}/*", *arguments]
@@ -154,6 +154,7 @@ class Kafka(Cluster):
             "listeners": f"PLAINTEXT://{HOST}:{self.ports[node]},CONTROLLER://{HOST}:{controller_ports[node]}",
             "log.dirs": self.directory / str(node),
             "min.insync.replicas": 2,
+            **self._settings,
         }
         properties = self.directory / f"{node}.properties"
         properties.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))

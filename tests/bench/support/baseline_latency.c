@@ -107,10 +107,23 @@ static bool send_records(int fd, unsigned count, struct samples *s)
     return ok;
 }
 
+/* Fills the file, so that a sync need not write its metadata. Flotilla's write-ahead log does the same. */
+static bool write_zeros(int file, unsigned count)
+{
+    static const char zeros[RECORD];
+    for (unsigned i = 0; i < count; i++) {
+        if (write(file, zeros, RECORD) != RECORD) {
+            return false;
+        }
+    }
+    return fsync(file) == 0;
+}
+
 static bool start_member(struct member *m, const char *directory, unsigned count, bool leads)
 {
     m->file = bench_scratch_file(directory, (uint64_t)count * RECORD);
-    m->started = m->file >= 0 && pthread_create(&m->thread, NULL, leads ? lead : follow, m) == 0;
+    m->started = m->file >= 0 && write_zeros(m->file, count) &&
+                 pthread_create(&m->thread, NULL, leads ? lead : follow, m) == 0;
     return m->started;
 }
 

@@ -11,7 +11,8 @@ from support.install import CACHE, maven
 from support.ports import free_port
 from support.wait import attempts
 
-install = maven("pulsar/server/pom.xml", "jars-pulsar-server", "pulsar-broker")
+JARS = "jars-pulsar-server"
+install = maven("pulsar/server/pom.xml", JARS, "pulsar-broker")
 START_TIMEOUT_S = 400
 QUICK_JVM = ("-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 OPENED = ["java.base/" + package for package in "java.io java.lang java.net java.nio java.util.zip jdk.internal.misc jdk.internal.platform "
@@ -43,7 +44,7 @@ class PulsarServer:
 
     `environment` has PULSAR_URL. `variables` are for the server's process."""
 
-    def __init__(self, jvm_options=QUICK_JVM, variables=(), settings=LIKE_FLOTILLA, own_session=False):
+    def __init__(self, jvm_options=QUICK_JVM, variables=(), settings=LIKE_FLOTILLA, own_session=False, jars=JARS):
         self.directory = tempfile.mkdtemp(prefix="flotilla-pulsar-")
         port, self.http_port = free_port(), free_port()
         self.environment = dict(os.environ, PULSAR_URL="pulsar://127.0.0.1:%d" % port)
@@ -52,7 +53,7 @@ class PulsarServer:
         with open(os.path.join(self.directory, "log"), "w") as log:
             self.process = subprocess.Popen(
                 ["java", *jvm_options, *("--add-opens=%s=ALL-UNNAMED" % name for name in OPENED),
-                 "-cp", os.path.join(CACHE, "java", "jars-pulsar-server", "*"), "org.apache.pulsar.PulsarStandaloneStarter",
+                 "-cp", os.path.join(CACHE, "java", jars, "*"), "org.apache.pulsar.PulsarStandaloneStarter",
                  "-c", "standalone.conf", "-nfw", "-nss"], cwd=self.directory, env=os.environ | dict(variables), stdout=log, stderr=log,
                 start_new_session=own_session)
         try:

@@ -1,0 +1,16 @@
+<!-- The comparison measures the latest release, whichever one the compatibility tests use. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>bench</groupId>
+  <artifactId>pulsar</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencyManagement>
+    <dependencies>
+      <dependency><groupId>org.apache.pulsar</groupId><artifactId>pulsar</artifactId><version>5.0.2</version><type>pom</type><scope>import</scope></dependency>
+    </dependencies>
+  </dependencyManagement>
+  <dependencies>
+    <dependency><groupId>org.apache.pulsar</groupId><artifactId>pulsar-broker</artifactId><version>5.0.2</version></dependency>
+  </dependencies>
+</project>
