@@ -1,4 +1,5 @@
-/* The librdkafka clients and measurements of bench_kafka and bench_kafka_load. Any error exits the program. */
+/* The librdkafka clients and measurements of bench_kafka and bench_kafka_load. Any error exits the program.
+ */
 #ifndef BENCH_KAFKA_CLIENT_H
 #define BENCH_KAFKA_CLIENT_H
 

@@ -1,4 +1,4 @@
-"""Installs and starts each broker of the comparison, and lists its loads. tables.BROKERS has the same names."""
+"""Installs and starts each broker of the comparison, and lists its loads."""
 import contextlib
 import json
 import os
@@ -37,7 +37,7 @@ def stored_messages(options):
 
 @contextlib.contextmanager
 def start_flotilla(build):
-    """Yields three new nodes with default settings."""
+    """Yields three new nodes with default settings. BENCH_CLUSTER in the environment is their directory."""
     def delete_topics():
         for topic in json.loads(flotilla("topic", "list", "--json", env=environment))["topics"]:
             if topic["name"].startswith("bench-"):
@@ -48,7 +48,7 @@ def start_flotilla(build):
         directory = os.path.join(parent, "c")
         try:
             flotilla("local", "start", "--nodes", "3", "--dir", directory, env=environment)
-            environment = local_environment(directory, environment)
+            environment = dict(local_environment(directory, environment), BENCH_CLUSTER=directory)
             nodes = json.loads(flotilla("local", "status", "--json", "--dir", directory, env=environment))["nodes"]
             yield Server(environment, [node["pid"] for node in nodes], delete_topics)
         finally:

@@ -50,7 +50,6 @@ def _cells(row):
 class Report:
     def __init__(self):
         self._rows = {}
-        self.versions = {}  # Of the other broker and the client, by name.
 
     def add(self, subject, name, figure, unit, target=None):
         """Figures with the same name share a row."""
@@ -59,13 +58,9 @@ class Report:
     def print(self, as_json):
         rows = [row.summary() for row in self._rows.values()]
         if as_json:
-            if self.versions:
-                print(json.dumps({"versions": self.versions}))
             for row in rows:
                 print(json.dumps(row, separators=(",", ":")))
         elif rows:
-            for name, version in self.versions.items():
-                print(name, version)
             table = [("MEASUREMENT", "FLOTILLA", "UNIT", "AGAINST", "FIGURE", "RATIO", "TARGET", ""), *map(_cells, rows)]
             widths = [max(map(len, column)) for column in zip(*table)]
             for cells in table:

@@ -107,7 +107,7 @@ static bool send_records(int fd, unsigned count, struct samples *s)
     return ok;
 }
 
-/* Fills the file, so that a sync need not write its metadata. Flotilla's write-ahead log does the same. */
+/* Fills the file, so that a sync need not write metadata, as in a recycled file of the write-ahead log. */
 static bool write_zeros(int file, unsigned count)
 {
     static const char zeros[RECORD];

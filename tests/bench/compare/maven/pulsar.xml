@@ -11,6 +11,13 @@
     </dependencies>
   </dependencyManagement>
   <dependencies>
-    <dependency><groupId>org.apache.pulsar</groupId><artifactId>pulsar-broker</artifactId><version>5.0.2</version></dependency>
+    <dependency>
+      <groupId>org.apache.pulsar</groupId><artifactId>pulsar-broker</artifactId><version>5.0.2</version>
+      <!-- BookKeeper's stream storage, which stays turned off, needs a jar of tests that Maven cannot resolve. -->
+      <exclusions>
+        <exclusion><groupId>org.apache.bookkeeper</groupId><artifactId>stream-storage-service-impl</artifactId></exclusion>
+        <exclusion><groupId>org.apache.bookkeeper</groupId><artifactId>statelib</artifactId></exclusion>
+      </exclusions>
+    </dependency>
   </dependencies>
 </project>
