@@ -18,8 +18,9 @@ from support.tool import flotilla, local_environment
 
 HERE = Path(__file__).resolve().parent
 JAVA = Path(CACHE, "java")
+NETTY = ["--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow"]  # Without these, it may avoid its fastest code.
 # The launchers' own options favour a quick start, and leave out the optimizing compiler.
-BROKER_JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC"]
+BROKER_JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", *NETTY]
 THROUGHPUT = ("per_s", "cpu_us")
 BULK = ("mb_per_s", "cpu_s_per_gb")
 LATENCY = ("p50_ms", "p99_ms", "cpu_us")
@@ -38,10 +39,8 @@ def stored_messages(options):
 @contextlib.contextmanager
 def start_flotilla(build):
     """Yields three new nodes with default settings. BENCH_CLUSTER in the environment is their directory."""
-    def delete_topics():
-        for topic in json.loads(flotilla("topic", "list", "--json", env=environment))["topics"]:
-            if topic["name"].startswith("bench-"):
-                flotilla("topic", "delete", topic["name"], "--yes", env=environment)
+    def delete_topic():  # That of Pulsar's client, whose protocol cannot delete it.
+        flotilla("topic", "delete", "bench", "--if-exists", "--yes", "--discard-messages", env=environment)
 
     environment = dict(os.environ, PATH=f"{build}:{os.environ['PATH']}")
     with tempfile.TemporaryDirectory(prefix="flotilla-bench-") as parent:
@@ -50,7 +49,7 @@ def start_flotilla(build):
             flotilla("local", "start", "--nodes", "3", "--dir", directory, env=environment)
             environment = dict(local_environment(directory, environment), BENCH_CLUSTER=directory)
             nodes = json.loads(flotilla("local", "status", "--json", "--dir", directory, env=environment))["nodes"]
-            yield Server(environment, [node["pid"] for node in nodes], delete_topics)
+            yield Server(environment, [node["pid"] for node in nodes], delete_topic)
         finally:
             flotilla("local", "destroy", "--dir", directory, env=environment)
 
@@ -192,7 +191,7 @@ class Pulsar(SingleNode):
 class Artemis(SingleNode):
     warm_ups = (1, 1)
     start_s = 15
-    PROGRAM = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-Dslf4j.provider=org.slf4j.helpers.NOP_FallbackServiceProvider",
+    PROGRAM = ["java", "-Xmx512m", "-XX:+UseSerialGC", *NETTY, "-Dslf4j.provider=org.slf4j.helpers.NOP_FallbackServiceProvider",
                "-Dslf4j.internal.verbosity=ERROR", "-cp", f"{JAVA}/bench-qpid-jms/*:{JAVA}/bench-qpid-jms-classes", "JmsLoad"]
     loads = [Load("asynchronous sender", [*PROGRAM, "async", "1000"], THROUGHPUT), Load("16 synchronous senders", [*PROGRAM, "sync", "16"], THROUGHPUT)]
     serial_load = [*PROGRAM, "sync", "1"]

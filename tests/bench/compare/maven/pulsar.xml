@@ -6,8 +6,9 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencyManagement>
+    <!-- Otherwise Maven picks annotations that are too old for the rest of Jackson. -->
     <dependencies>
-      <dependency><groupId>org.apache.pulsar</groupId><artifactId>pulsar</artifactId><version>5.0.2</version><type>pom</type><scope>import</scope></dependency>
+      <dependency><groupId>com.fasterxml.jackson</groupId><artifactId>jackson-bom</artifactId><version>2.21.9</version><type>pom</type><scope>import</scope></dependency>
     </dependencies>
   </dependencyManagement>
   <dependencies>

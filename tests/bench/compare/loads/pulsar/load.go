@@ -1,4 +1,4 @@
-// Sends messages of 1 KiB to a new topic with Pulsar's Go client, and consumes them. ../../measure.py describes the interface.
+// Sends messages of 1 KiB to one topic with Pulsar's Go client, and consumes them. ../../measure.py describes the interface.
 // The arguments are "batched WINDOW" or "unbatched WINDOW".
 package main
 
@@ -16,7 +16,7 @@ import (
 	pulsarlog "github.com/apache/pulsar-client-go/pulsar/log"
 )
 
-const size, backlogMax = 1024, 20_000
+const topic, size, backlogMax = "bench", 1024, 20_000
 
 func check(err error) {
 	if err != nil {
@@ -30,7 +30,6 @@ func must[T any](value T, err error) T {
 }
 
 func main() {
-	topic := fmt.Sprint("bench-", os.Getpid())
 	client := must(pulsar.NewClient(pulsar.ClientOptions{URL: os.Getenv("PULSAR_URL"), Logger: pulsarlog.DefaultNopLogger()}))
 	consumer := must(client.Subscribe(pulsar.ConsumerOptions{Topic: topic, SubscriptionName: "bench", Type: pulsar.Shared}))
 	producer := must(client.CreateProducer(pulsar.ProducerOptions{
