@@ -39,19 +39,27 @@ def stored_messages(options):
 @contextlib.contextmanager
 def start_flotilla(build):
     """Yields three new nodes with default settings. BENCH_CLUSTER in the environment is their directory."""
-    def delete_topic():  # That of Pulsar's client, whose protocol cannot delete it.
-        flotilla("topic", "delete", "bench", "--if-exists", "--yes", "--discard-messages", env=environment)
+    def local(*words):
+        return flotilla("local", *words, "--dir", directory, env=environment)
 
-    environment = dict(os.environ, PATH=f"{build}:{os.environ['PATH']}")
+    def start():
+        local("start", "--nodes", "3")
+        server.environment.update(local_environment(directory, environment))
+        server.pids[:] = [node["pid"] for node in json.loads(local("status", "--json"))["nodes"]]
+
+    def renew():  # Flotilla frees a deleted topic's files slowly, which would last into the other broker's run.
+        local("destroy")
+        start()
+
     with tempfile.TemporaryDirectory(prefix="flotilla-bench-") as parent:
         directory = os.path.join(parent, "c")
+        environment = dict(os.environ, PATH=f"{build}:{os.environ['PATH']}", BENCH_CLUSTER=directory)
+        server = Server({}, [], renew)
         try:
-            flotilla("local", "start", "--nodes", "3", "--dir", directory, env=environment)
-            environment = dict(local_environment(directory, environment), BENCH_CLUSTER=directory)
-            nodes = json.loads(flotilla("local", "status", "--json", "--dir", directory, env=environment))["nodes"]
-            yield Server(environment, [node["pid"] for node in nodes], delete_topic)
+            start()
+            yield server
         finally:
-            flotilla("local", "destroy", "--dir", directory, env=environment)
+            local("destroy")
 
 
 class Broker:

@@ -32,7 +32,7 @@ FREE_BYTES_MIN = 2 << 30
 class Server(NamedTuple):
     environment: dict  # For its clients.
     pids: list
-    clean: Callable = lambda: None  # Deletes the data that a client has left.
+    clean: Callable = lambda: None  # Deletes the data that a client has left. It may change the other fields in place.
 
 
 class Program:
@@ -166,13 +166,13 @@ class Side:
         if self.client:
             with watchdog(self.client, 0):
                 self.client.finish()
-            self.close()
-            self.server.clean()
+        self.close()
 
     def close(self):
-        if self.client:
-            self.client.kill()
+        if client := self.client:
             self.client = None
+            client.kill()
+            self.server.clean()
 
     def run(self, seconds):
         """Returns the figures of one run. The first one begins with the warm-up."""

@@ -2,7 +2,6 @@
 """Writes the comparisons in README.md and docs/performance.md from results.json and pauses.json in tests/bench/compare."""
 import argparse
 import json
-import re
 import sys
 import textwrap
 from pathlib import Path
@@ -42,8 +41,7 @@ def load():
 
 
 def store(name, result):
-    text = json.dumps({**load(), name: result}, indent=1)
-    RESULTS.write_text(re.sub(r"{[^{}]*}|\[[^][{]*]", lambda innermost: json.dumps(json.loads(innermost[0])), text) + "\n")  # One line for each run.
+    RESULTS.write_text(json.dumps({**load(), name: result}, indent=1) + "\n")
     write()
 
 
