@@ -80,7 +80,7 @@ class Kafka(Broker):
     @property
     def loads(self):
         program = self.options.build / "bench_kafka_load"
-        return [Load("produce", [program, "produce"], BULK + MEMORY, fills_disk=True),
+        return [Load("produce", [program, "produce"], BULK + MEMORY, keeps_client=False),
                 Load("consume from the page cache", [program, "consume", stored_messages(self.options)], BULK),
                 Load(f"{self.RATE} records/s", [program, "rate", str(self.RATE)], LATENCY, self.RATE)]
 
@@ -119,9 +119,10 @@ class RabbitMQ(Broker):
 
     @property
     def loads(self):
-        # The fixed rate comes first, because the other load leaves messages behind. It does not need the optimizing compiler.
+        # At a fixed rate, PerfTest would make up for each pause with a burst, so every run gets a new one. That leaves no time for
+        # the optimizing compiler, which this rate does not need.
         return [Load(f"{self.RATE} messages/s", self.perftest("steady", f"--rate {self.RATE}", "-XX:TieredStopAtLevel=1"), LATENCY, self.RATE,
-                     program=QuorumQueue),
+                     keeps_client=False, program=QuorumQueue),
                 Load("one queue", self.perftest("full", "--multi-ack-every 100"), THROUGHPUT + MEMORY, program=QuorumQueue)]
 
     def install(self):
@@ -141,7 +142,7 @@ class Nats(Broker):
     @property
     def loads(self):
         program = f"{CACHE}/bench-nats/compat"
-        return [Load("publish", [program, "publish"], THROUGHPUT + MEMORY, fills_disk=True),
+        return [Load("publish", [program, "publish"], THROUGHPUT + MEMORY, keeps_client=False),
                 Load("pull and acknowledge", [program, "pull", stored_messages(self.options)], THROUGHPUT),
                 Load("key-value gets", [program, "get"], THROUGHPUT)]
 
@@ -184,8 +185,8 @@ class Pulsar(SingleNode):
     warm_ups = (0, 1)
     start_s = 30
     PROGRAM = f"{CACHE}/bench-pulsar/compat"
-    loads = [Load("unbatched", [PROGRAM, "unbatched", "1000"], THROUGHPUT, fills_disk=True),
-             Load("batched", [PROGRAM, "batched", "1000"], THROUGHPUT, fills_disk=True)]
+    loads = [Load("unbatched", [PROGRAM, "unbatched", "1000"], THROUGHPUT, keeps_client=False),
+             Load("batched", [PROGRAM, "batched", "1000"], THROUGHPUT, keeps_client=False)]
     serial_load = [PROGRAM, "unbatched", "1"]
 
     def install(self):
@@ -218,7 +219,7 @@ class Limit(Broker):
     @property
     def loads(self):
         program = self.options.build / "bench_limit_load"
-        return [Load("bulk", [program, "bulk"], BULK, fills_disk=True), Load("one record in flight", [program, "one-in-flight"], LATENCY)]
+        return [Load("bulk", [program, "bulk"], BULK, keeps_client=False), Load("one record in flight", [program, "one-in-flight"], LATENCY)]
 
     def install(self):
         return {}

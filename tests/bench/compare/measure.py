@@ -98,7 +98,7 @@ class Load(NamedTuple):
     command: list
     figures: tuple  # The keys of figures.FIGURES that are published.
     rate: int | None = None  # The messages per second that the command offers, if it has a fixed rate.
-    fills_disk: bool = False  # Each run then gets a new client, and its data is deleted.
+    keeps_client: bool = True  # Otherwise each run gets a new client, and its data is deleted so that it cannot fill the disk.
     program: type = Program
 
 
@@ -188,7 +188,7 @@ class Side:
             raise Failed("no message arrived")
         run = {"seconds": response["seconds"], "per_s": response["messages"] / response["seconds"],
                "cpu_us": response["cpu_s"] * 1e6 / response["messages"], "memory_mib": resident_mib(self.server.pids), **latency}
-        if self.load.fills_disk:
+        if not self.load.keeps_client:
             self.finish()
         return {key: value and float(f"{value:.5g}") for key, value in run.items()}
 
