@@ -10,7 +10,7 @@ static void *read_successes(void *argument)
     struct probes *p = argument;
     FILE *output = fdopen(p->driver.socket, "r");
     char kind[sizeof(p->clients[0].kind)];
-    for (unsigned nodes; fscanf(output, "%u %31[^\n]", &nodes, kind) == 2;) {
+    for (unsigned nodes, away; fscanf(output, "%u %u %31[^\n]", &nodes, &away, kind) == 3;) {
         struct probe *c = p->clients;
         while (c < p->clients + p->count && (c->nodes != nodes || strcmp(c->kind, kind) != 0)) {
             c++;
@@ -23,6 +23,7 @@ static void *read_successes(void *argument)
             c->nodes = nodes;
             p->count++;
         }
+        c->is_away = away != 0;
         c->successes++;
     }
     fclose(output);
@@ -44,10 +45,29 @@ void probes_start(struct probes *p, struct scenario *s)
     local_program("torture_probes.py", script, sizeof(script));
     local_program("flotilla", tool, sizeof(tool));
     local_node_path(&s->cluster, 1, "probes.log", log_path, sizeof(log_path));
-    const char *const command[] = {"python3", script, tool, offsets, NULL};
+    const char *mode = p->fails_over ? "fail-over" : "stay";
+    const char *const command[] = {"python3", script, p->tool != NULL ? p->tool : tool, offsets, mode, NULL};
     assert_int_equal(driver_start(&p->driver, command, &s->cluster, "", "", &s->admin, log_path), 0);
     assert_int_equal(pthread_create(&p->thread, NULL, read_successes, p), 0);
     wait_until(have_all_succeeded, p, 3 * PAUSE_LIMIT_MS, "a success of every probe (see node-1/probes.log)");
+}
+
+/* Repeats the order while a client is away, because a client can fail again as soon as it is at home. */
+static bool recall(void *probes)
+{
+    struct probes *p = probes;
+    for (const struct probe *c = p->clients; c < p->clients + PROBE_CLIENTS; c++) {
+        if (c->is_away) {
+            assert_int_equal(send(p->driver.socket, "\n", 1, MSG_NOSIGNAL), 1);
+            return false;
+        }
+    }
+    return true;
+}
+
+void probes_recall(struct probes *p)
+{
+    wait_until(recall, p, 3 * PAUSE_LIMIT_MS, "a success of every probe at home (see node-1/probes.log)");
 }
 
 void probes_stop(struct probes *p)

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""probes.py FLOTILLA OFFSETS KAFKA_BOOTSTRAP NAME ID [CA_FILE USER PASSWORD_FILE]: runs the kinds of client that the torture test has
-no library for, until the input ends. It prints "NODES KIND" for each success. NODES is the mask of the nodes that the client is
-connected to, or 0 if it chooses them itself. OFFSETS are those of the Kafka, HTTP, SQS and NATS ports from the native one.
+"""probes.py FLOTILLA OFFSETS stay|fail-over KAFKA_BOOTSTRAP NAME ID [CA_FILE USER PASSWORD_FILE]: runs the kinds of client that the
+torture test has no library for, until the input ends. OFFSETS are those of the Kafka, HTTP, SQS and NATS ports from the native one.
+
+It prints "NODES AWAY KIND" for each success. NODES is the mask of the client's home nodes, or 0 if it chooses its nodes itself.
+With fail-over, a client tries the next node after each failure, and AWAY is 1 until a line of input sends it home.
 
 A probe sends one request at a time, so the time between its successes is its latency. It uses three queues, partitions or
 streams in turn, and continues only after a success, so it notices a pause of any of them."""
@@ -25,7 +27,7 @@ HTTP, SQS, NATS = 2, 5, 6  # The offsets of a local node's ports from its native
 KEY_ID, SECRET = "FLOT" + "P" * 16, "p" * 40
 
 stopped = threading.Event()  # Ends the probes.
-children = []
+clients, children = [], []
 
 
 class Failure(Exception):
@@ -36,16 +38,25 @@ FAILURES = (Failure, OSError, http.client.HTTPException)
 
 
 class Node:
-    """One client's connections to a node. `login` is None, or (CA file, user, password)."""
+    """One client's connections to its home node, or to one of the `fallbacks`. `login` is None, or (CA file, user, password)."""
 
-    def __init__(self, host, native_port, login):
+    def __init__(self, host, native_port, login, fallbacks=()):
         self.host, self.native_port, self.login = host, native_port, login
+        self.addresses, self.position, self.is_recalled = [(host, native_port), *fallbacks], 0, False
         self.tls = login and ssl.create_default_context(cafile=login[0])
         self.connections = {}
 
     def close(self):
         while self.connections:
             self.connections.popitem()[1].close()
+
+    def move_to(self, position):
+        self.close()
+        self.position, self.is_recalled = position % len(self.addresses), False
+        self.host, self.native_port = self.addresses[self.position]
+
+    def is_away(self):
+        return self.position != 0
 
     def request(self, offset, method, path, body, headers):
         if offset not in self.connections:
@@ -182,10 +193,12 @@ def set_up(node, user):
 
 
 def repeat(node, step, pace_s, succeeded):
-    """Calls step(turn) on a thread of its own. After a failure, it connects again."""
+    """Calls step(turn) on a thread of its own. After a failure, it connects again, to the next node if it has fallbacks."""
     def loop():
         turn = 0
         while not stopped.is_set():
+            if node.is_recalled:
+                node.move_to(0)
             try:
                 step(turn)
                 turn += 1
@@ -194,8 +207,9 @@ def repeat(node, step, pace_s, succeeded):
                 if stopped.is_set():
                     return
                 print(f"{time.strftime('%T')} {node.host}:{node.native_port}: {error!r}", file=sys.stderr)
-                node.close()
+                node.move_to(node.position + 1)
             time.sleep(pace_s)
+    clients.append(node)
     threading.Thread(target=loop, daemon=True).start()
 
 
@@ -203,28 +217,32 @@ def start_subjects(index, requester, responder, succeeded):
     def respond(turn):
         (nats := responder.nats()).send(f"SUB ping{index} 2")
         nats.socket.settimeout(None)
-        while True:
+        while not responder.is_recalled:
             nats.publish(nats.receive())
 
     def request(turn):
         # Core NATS may lose a message when a link fails, and the probe must not add a long wait of its own.
         (nats := requester.nats()).socket.settimeout(0.5)
         nats.request(f"ping{index}")
-    repeat(responder, respond, PACE_S, None)
+    repeat(responder, respond, PACE_S, lambda: None)
     repeat(requester, request, PACE_S, succeeded)
 
 
-def start(addresses, login, report, admin_login):
-    """Starts each probe on each node. `addresses` are the hosts and native ports, and report(nodes, kind) receives the successes."""
+def start(addresses, login, report, admin_login, fails_over=False):
+    """Starts each probe on each node. `addresses` are the hosts and native ports. report(nodes, kind, is_away) receives the successes."""
+    def client_of(i):
+        return Node(*addresses[i], login, addresses[i + 1:] + addresses[:i] if fails_over else ())
+
     set_up(Node(*addresses[0], admin_login), login and login[1])
-    for i, address in enumerate(addresses):
+    for i in range(NODES):
         for kind, probe, prefix, pace_s in PROBES:
-            node = Node(*address, login)
+            node = client_of(i)
             repeat(node, lambda turn, n=node, f=probe, p=prefix: f(n, f"{p}{turn % NODES}", turn), pace_s,
-                   lambda nodes=1 << i, kind=kind: report(nodes, kind))
+                   lambda n=node, nodes=1 << i, kind=kind: report(nodes, kind, n.is_away()))
         other = (i + 1) % NODES
-        start_subjects(i, Node(*address, login), Node(*addresses[other], login),
-                       lambda nodes=1 << i | 1 << other: report(nodes, "NATS request and reply"))
+        pair = client_of(i), client_of(other)
+        start_subjects(i, *pair, lambda pair=pair, nodes=1 << i | 1 << other:
+                       report(nodes, "NATS request and reply", any(map(Node.is_away, pair))))
 
 
 def run_native_queues(tool, options, report):
@@ -238,11 +256,11 @@ def run_native_queues(tool, options, report):
         sender.stdin.write(b"job\n")
         if not receiver.stdout.readline():
             return
-        report(0, "native queue client")
+        report(0, "native queue client", False)
         time.sleep(PACE_S)
 
 
-def main(tool, offsets, bootstrap, name, identifier, *credentials):
+def main(tool, offsets, mode, bootstrap, name, identifier, *credentials):
     global HTTP, SQS, NATS
     kafka, HTTP, SQS, NATS = map(int, offsets.split(","))
     addresses = [(host, int(port) - kafka) for host, port in (address.split(":") for address in bootstrap.split(","))]
@@ -250,12 +268,14 @@ def main(tool, offsets, bootstrap, name, identifier, *credentials):
     options = ["--timeout=60s", "--bootstrap=" + ",".join(f"{host}:{port}" for host, port in addresses),
                *map("{}={}".format, ("--ca-file", "--user", "--password-file"), credentials)]
 
-    def report(nodes, kind):
-        os.write(1, f"{nodes} {kind}\n".encode())
-    start(addresses, login, report, login)
+    def report(nodes, kind, is_away):
+        os.write(1, f"{nodes} {is_away:d} {kind}\n".encode())
+    start(addresses, login, report, login, fails_over=mode == "fail-over")
     threading.Thread(target=run_native_queues, args=(tool, options, report), daemon=True).start()
     try:
-        sys.stdin.read()
+        for _ in sys.stdin:
+            for client in filter(Node.is_away, clients):
+                client.is_recalled = True
     finally:
         for child in children:
             child.kill()
