@@ -81,6 +81,7 @@ cluster_tests(monitoring LONG FILES test_alerts.py test_bundle.py test_dashboard
 cluster_tests(nodes FILES test_addresses.sh test_recover.sh)
 cluster_tests(nodes LONG FILES test_address_change.sh test_balance.py test_host_commands.sh test_join.sh test_leave.c
               test_operator_mistakes.sh test_reassign.sh)
+cluster_tests(nodes LONG HEAVY FILES test_upgrade_from_rc1.py)
 
 cluster_tests(protocols FILES test_listeners.py test_protocol.sh)
 cluster_tests(protocols LONG FILES test_protocol_defaults.py test_shared_ports.py test_sqs_listener.py)

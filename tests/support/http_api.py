@@ -41,7 +41,7 @@ def expand(value, schemas):
 @functools.cache
 def parse_document(text):
     document = json.loads(text)
-    return expand(document, document["components"]["schemas"])
+    return expand(document, document["components"].get("schemas"))  # 1.0.0-rc.1 has no named schemas.
 
 
 class Client:
