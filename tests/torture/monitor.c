@@ -5,6 +5,8 @@
 #include "tests/torture/torture.h"
 
 enum { SAMPLE_INTERVAL_MS = 100, QUERY_TIMEOUT_MS = 2000, PROGRESS_TIMEOUT_MS = 3 * PAUSE_LIMIT_MS };
+/* For a client that has had no acknowledgement yet. On a busy machine, a JVM takes a minute to start. */
+enum { START_TIMEOUT_MS = 240000 };
 
 static void query_commits(struct monitor *monitor, struct monitored_client *client)
 {
@@ -84,8 +86,9 @@ void monitor_expect_service(struct monitor *monitor, uint64_t since_ns)
 }
 
 static void wait_for_partition(const struct monitored_client *client, unsigned partition,
-                               uint64_t acknowledged, uint64_t deadline_ns)
+                               uint64_t acknowledged, uint64_t began_ns)
 {
+    unsigned timeout_ms = acknowledged == 0 ? START_TIMEOUT_MS : PROGRESS_TIMEOUT_MS;
     for (;;) {
         bool has_acks = client->produced->acknowledged_in[partition] > acknowledged;
         /* Offsets start at 0 and have no gaps, so a committed offset above `acknowledged` covers a new
@@ -96,9 +99,9 @@ static void wait_for_partition(const struct monitored_client *client, unsigned p
         if (client->kafka != NULL && client->kafka->errors > 0) {
             fail_msg("%s: %s", client->library, client->kafka->first_error);
         }
-        if (cli_now_ns() > deadline_ns) {
-            fail_msg("%s, group %s: no %s in partition %u for %d s", client->library, client->group,
-                     has_acks ? "commit" : "acknowledgement", partition, PROGRESS_TIMEOUT_MS / 1000);
+        if (cli_now_ns() - began_ns > (uint64_t)timeout_ms * 1000000) {
+            fail_msg("%s, group %s: no %s in partition %u for %u s", client->library, client->group,
+                     has_acks ? "commit" : "acknowledgement", partition, timeout_ms / 1000);
         }
         cli_sleep_ms(5);
     }
@@ -107,7 +110,7 @@ static void wait_for_partition(const struct monitored_client *client, unsigned p
 void monitor_wait_progress(struct monitor *monitor)
 {
     uint64_t acknowledged[MONITOR_CLIENTS_MAX][VERIFIER_PARTITIONS_MAX];
-    uint64_t deadline_ns = cli_now_ns() + (uint64_t)PROGRESS_TIMEOUT_MS * 1000000;
+    uint64_t began_ns = cli_now_ns();
     for (unsigned i = 0; i < monitor->count; i++) {
         for (unsigned p = 0; p < VERIFIER_PARTITIONS_MAX; p++) {
             acknowledged[i][p] = monitor->clients[i].produced->acknowledged_in[p];
@@ -115,7 +118,7 @@ void monitor_wait_progress(struct monitor *monitor)
     }
     for (unsigned i = 0; i < monitor->count; i++) {
         for (unsigned p = 0; p < monitor->clients[i].partitions; p++) {
-            wait_for_partition(&monitor->clients[i], p, acknowledged[i][p], deadline_ns);
+            wait_for_partition(&monitor->clients[i], p, acknowledged[i][p], began_ns);
         }
     }
 }
