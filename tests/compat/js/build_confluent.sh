@@ -17,8 +17,9 @@ for source in "$package"/deps/librdkafka/src-cpp/*.cpp; do
 done
 ar rcs "$prefix/librdkafka++.a" "$prefix"/objects/*.o
 
-nodedir=()
-[ -d /usr/include/node ] && nodedir=(--nodedir=/usr)
+# A machine may have several versions of Node.js. Without the headers of the one in use, node-gyp downloads them.
+node_prefix=$(node -p 'path.resolve(process.execPath, "../..")') nodedir=()
+[ -d "$node_prefix/include/node" ] && nodedir=(--nodedir="$node_prefix")
 export PATH="$PATH:$(npm root -g)/npm/node_modules/node-gyp/bin" BUILD_LIBRDKAFKA=0
 # These headers must take precedence over Debian's older ones, which the package would otherwise find.
 export CXX="g++ -I$prefix/include" LDFLAGS="-L$prefix -Wl,-rpath,$prefix"

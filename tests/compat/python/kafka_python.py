@@ -1,4 +1,4 @@
-"""The adapter for kafka-python, both the latest version and 2.0.2; common.py defines the interface."""
+"""The adapter for kafka-python, both the latest version and 2.0.3; common.py defines the interface."""
 import time
 
 import kafka.admin
