@@ -120,6 +120,8 @@ public class Driver {
             reportError(thread.getName(), error);
             System.exit(1);
         });
+        // A failed test leaves no cluster, so each send would block for a minute before the end of the input is read.
+        ProcessHandle.current().parent().ifPresent(test -> test.onExit().thenRun(() -> Runtime.getRuntime().halt(1)));
         Map<String, Object> connection = connectionSettings(arguments);
         new Thread(() -> consume(connection, arguments[1], arguments[2]), "consumer").start();
         produce(connection, arguments[1]);
