@@ -40,5 +40,5 @@ set(CPACK_COMPONENT_DEVELOPMENT_DESCRIPTION
     "replicated log: client library, headers\n Header, static library, pkg-config and CMake files of libflotilla.")
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
-    "libflotilla${PROJECT_VERSION_MAJOR} (= ${FLOTILLA_PACKAGE_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev, libssl-dev")
+    "libflotilla${PROJECT_VERSION_MAJOR} (= ${FLOTILLA_PACKAGE_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev, libssl-dev, libjansson-dev")
 include(CPack)

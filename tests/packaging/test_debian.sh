@@ -9,7 +9,7 @@ self=$(realpath "$0") build=$(realpath "$1")
 has() { dpkg-deb -c "$1"_*.deb | grep -E " \./$2$" >/dev/null || fail "$1 has no $2"; }
 
 packages_are_complete() {
-    local depends
+    local depends module package
     has flotilla-node usr/sbin/flotillad
     has flotilla-node usr/lib/systemd/system/flotilla.service
     has flotilla-node usr/share/man/man8/flotillad.8
@@ -32,7 +32,13 @@ packages_are_complete() {
     [[ $depends != *libjq* ]] || fail "flotilla-node runs no jq expression and must not depend on libjq: $depends"
     depends=$(dpkg-deb -f flotilla-tool_*.deb Depends)
     [[ $depends == *libjq* ]] || fail "flotilla-tool must depend on libjq: $depends"
-    for package in flotilla-node flotilla-tool libflotilla1; do dpkg-deb -x "$package"_*.deb unpacked; done
+    for package in flotilla-node flotilla-tool libflotilla1 libflotilla-dev; do dpkg-deb -x "$package"_*.deb unpacked; done
+    # pkg-config fails if a module that flotilla.pc requires is missing, even when the program links dynamically.
+    depends=$(dpkg-deb -f libflotilla-dev_*.deb Depends)
+    for module in $(pkg-config --print-requires-private "$(find unpacked -name flotilla.pc)"); do
+        package=$(dpkg -S "*/pkgconfig/$module.pc" | cut -d: -f1)
+        [[ $depends == *"$package"* ]] || fail "libflotilla-dev must depend on $package: $depends"
+    done
     check_hardening "$build" unpacked/usr/sbin/flotillad unpacked/usr/bin/flotilla "$(find unpacked -name libflotilla.so.1)"
     rm -r unpacked
 }
