@@ -192,6 +192,8 @@ static int define_queue_settings(struct clone_definition *d, const struct queue_
     for (const struct queue_setting *s = source->set; s < source->set + source->set_count; s++) {
         if ((lifted & queue_setting_bit(s->name)) != 0) /* The clone may have no manager. */
             continue;
+        if (is_omitted(s) && queue_setting_idle_reason(&source->settings, s->name, s->value) != NULL)
+            continue; /* The operator could not set it again. */
         bool is_secret = queue_setting_is_encrypted(s->name, s->value) ||
                          queue_setting_needs_encryption(s->name, s->value);
         settings_set(is_omitted(s) ? &omitted : &kept, s->name, is_secret ? "..." : s->value);

@@ -452,6 +452,15 @@ TEST(test_purged_queue_has_its_unsettled_messages_also_on_a_new_replica)
     publisher_destroy(publisher.publisher);
 }
 
+/* The tool prints a command that sets the omitted settings, and the API rejects one that has no effect. */
+TEST(test_setting_without_effect_is_not_listed_as_omitted)
+{
+    visitor_declare(&visitor, "q", "ttl=1h overflow=reject-publish");
+    assert_int_equal(start(VHOST_DEFAULT, "q", "copy", await_restore_point()), 0);
+    assert_int_equal(job()->n_omitted_queue_settings, 1);
+    assert_string_equal(job()->omitted_queue_settings[0]->name, "ttl");
+}
+
 /* The queue's name begins with a q. */
 static bool is_duplicate(const char *name, const char *id)
 {
