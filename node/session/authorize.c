@@ -2,8 +2,8 @@
 #include "node/session/authorize.h"
 #include "node/base/hash.h"
 #include "node/cluster/cluster.h"
-#include "node/cluster/metadata/shares/delegate.h"
 #include "node/cluster/metadata/access/metadata_access.h"
+#include "node/cluster/metadata/shares/delegate.h"
 #include "node/env/sabotage.h"
 #include "node/security/roles.h"
 #include "node/session/access.h"
@@ -576,6 +576,8 @@ int authorize_explain(const struct session *session, const struct access_request
     struct verdict verdict = decide(s, &r);
     explanation->allowed = verdict.allowed || !authorize_is_enforced(s);
     explanation->denied_by_rule = !explanation->allowed && verdict.rule != NULL;
+    explanation->needs_super_user =
+        !explanation->allowed && verdict.cause == CAUSE_INTERNAL && !reads_by_named_rule(&r);
     if (explanation->allowed != verdict.allowed)
         append(explanation, "access-control is permissive; enforce would deny the request, because ");
     append_cause(explanation, &r, verdict);

@@ -77,8 +77,9 @@ bool authorize_is_denied_by_rule(const struct sessions *s, const struct access_r
 
 struct access_explanation {
     bool allowed;
-    bool denied_by_rule; /* True if a deny rule rejects the request, so that no allow rule can help. */
-    char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
+    bool denied_by_rule;   /* True if a deny rule rejects the request, so that no allow rule can help. */
+    bool needs_super_user; /* True if the request is denied, and no rule can allow it. */
+    char reason[1280];     /* One sentence that names the deciding rule, or the rule that is missing. */
 };
 /* Explains the decision for `request` without performing it. A session may ask about its own user; any other
  * user requires the right to describe the cluster, or a delegation. A user or host that is NULL or empty is

@@ -61,6 +61,12 @@ static char *grant_command(const struct check *c)
     return text;
 }
 
+static bool lacks_a_grant(const json_t *result)
+{
+    return !cli_member_is_true(result, "allowed") && !cli_member_is_true(result, "denied_by_rule") &&
+           !cli_member_is_true(result, "needs_super_user");
+}
+
 /* Returns true if the check is for `describe`, and the fix of an earlier check also grants that. */
 static bool is_fixed_earlier(const struct check *checks, size_t at)
 {
@@ -146,8 +152,7 @@ static int run_checks(struct cli_session *s, const struct acl_options *o, struct
         if (rc != 0) {
             return rc;
         }
-        if (!cli_member_is_true(checks[i].result, "allowed") &&
-            !cli_member_is_true(checks[i].result, "denied_by_rule") && !is_fixed_earlier(checks, i)) {
+        if (lacks_a_grant(checks[i].result) && !is_fixed_earlier(checks, i)) {
             checks[i].fix = grant_command(&checks[i]);
         }
     }

@@ -157,6 +157,9 @@ expect 0 '^bob +deny +read' flotilla acl deny bob --topic orders.secret --operat
 expect 1 "$denied" as bob consume orders.secret --exit-at-end
 expect 1 'deny rule overrides' flotilla acl explain bob --consumer --topic orders.secret
 lacks 'acl grant'
+expect 1 'only super users' flotilla acl explain bob --topic __audit --operation write
+lacks 'acl grant'
+expect 1 'grant bob --topic __audit --operation read$' flotilla acl explain bob --topic __audit --operation read
 expect 0 'orders +prefixed' flotilla acl list --topic orders.secret
 lacks alice
 expect 1 'no allow rule matches' flotilla acl revoke bob --topic orders.secret

@@ -67,6 +67,7 @@ static const struct field question_fields[] = {
 static const struct field explanation_fields[] = {
     BOOLEAN("allowed", REQUIRED, "True if the request would be allowed."),
     BOOLEAN("denied_by_rule", REQUIRED, "True if a deny rule applies, so that no allow rule can help."),
+    BOOLEAN("needs_super_user", OPTIONAL, "True if the resource is internal, so that no rule can help."),
     STRING("reason", REQUIRED, "Names the deciding rule, or the rule that is missing."),
     STRING("user", REQUIRED, "The user that was checked."),
     STRING("host", REQUIRED, "The address that was checked."),
@@ -116,10 +117,10 @@ static void explain_access(struct api_call *call)
     else if (rv != 0)
         api_fail(call, rv, NULL);
     else
-        api_respond(call,
-                    json_pack("{sb sb so so ss}", "allowed", e.allowed, "denied_by_rule", e.denied_by_rule,
-                              "reason", value_of_text(e.reason), "user", value_of_text(question.user), "host",
-                              api_string(call, "host", own_host)));
+        api_respond(call, json_pack("{sb sb sb so so ss}", "allowed", e.allowed, "denied_by_rule",
+                                    e.denied_by_rule, "needs_super_user", e.needs_super_user, "reason",
+                                    value_of_text(e.reason), "user", value_of_text(question.user), "host",
+                                    api_string(call, "host", own_host)));
 }
 
 /* ---- changing ---- */
