@@ -58,7 +58,8 @@ static int export_all(const struct cli_command *self, int argc, char **argv)
 
     print_warnings(result, NULL);
     if (!is_partial && !cli_member_is_true(result, "complete")) {
-        cli_error(self, "the export would be incomplete; use a login with more rights, or add --partial");
+        cli_error(self,
+                  "the export would be incomplete; remove the causes of the warnings, or add --partial");
         json_decref(result);
         return CLI_FAILED;
     }

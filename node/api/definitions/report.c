@@ -432,14 +432,15 @@ int apply_check_response(unsigned status, const json_t *body, struct error *erro
 
 static void write_export(struct apply_job *job)
 {
-    char title[DEFINITION_TEXT_SIZE], warning[DEFINITION_TEXT_SIZE + 80];
+    char title[DEFINITION_TEXT_SIZE], warning[DEFINITION_TEXT_SIZE + 128];
     complete_current(job);
     for (size_t i = 0; i < job->current.count; i++) {
         const struct definition *d = job->current.items[i];
         if (!d->is_inexact || d->is_temporary)
             continue;
         snprintf(warning, sizeof(warning),
-                 "%s is omitted, because it has binary text or a repeated condition",
+                 "%s is omitted, because it has binary text or a repeated condition; replace it with one "
+                 "that has neither",
                  definition_title(d, title));
         apply_job_omit(job, warning);
     }
