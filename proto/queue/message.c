@@ -198,17 +198,18 @@ static inline bool read_relocated(const struct record_header *last, int64_t *tim
     return has_name(last, HEADER_RELOCATED) && message_header_number(last, timestamp_ms);
 }
 
-/* A header_filter_fn that moves HEADER_BCC to `bcc`. It also works in place. */
-static size_t take_bcc(void *bcc, const struct record *record, struct record_header *kept)
+/* Moves HEADER_BCC from the reader's `count` headers to `bcc`, and returns the number of the others. */
+static size_t take_bcc(struct run_reader *r, size_t count)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < record->header_count; i++) {
-        if (has_name(&record->headers[i], HEADER_BCC))
-            *(struct record_header *)bcc = record->headers[i];
+    size_t kept = 0;
+    r->bcc = (struct record_header){0};
+    for (size_t i = 0; i < count; i++) {
+        if (has_name(&r->headers[i], HEADER_BCC))
+            r->bcc = r->headers[i];
         else
-            kept[count++] = record->headers[i];
+            r->headers[kept++] = r->headers[i];
     }
-    return count;
+    return kept;
 }
 
 int run_reader_next(struct run_reader *r, struct record *record)
@@ -225,8 +226,7 @@ int run_reader_next(struct run_reader *r, struct record *record)
     if (record->header_count > 0 &&
         read_relocated(&record->headers[record->header_count - 1], &record->timestamp_ms))
         record->header_count--;
-    r->bcc = (struct record_header){0};
-    record->header_count = take_bcc(&r->bcc, record, r->headers);
+    record->header_count = take_bcc(r, record->header_count);
     return 1;
 }
 
@@ -266,39 +266,25 @@ void run_reader_close(struct run_reader *r)
     *r = (struct run_reader){0};
 }
 
-size_t record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, unsigned char *batch)
+void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, struct bytes *out)
 {
-    struct record_header bcc;
-    struct bytes visible = {0};
-    /* Only the readers of a topic ask for batches, and of their logs only the inbox has the header. */
-    if (run->first_offset >= INBOX_FIRST_OFFSET &&
-        records_filter(bytes, size, run->base_timestamp_ms, take_bcc, &bcc, &visible)) {
-        bytes = visible.data;
-        size = visible.size;
-    }
-    struct batch_header header = {.size = (uint32_t)(BATCH_HEADER_SIZE + size),
-                                  .leader_epoch = -1,
-                                  .base_timestamp_ms = run->base_timestamp_ms,
-                                  .max_timestamp_ms = BATCH_NO_TIMESTAMP,
-                                  .producer_id = -1,
-                                  .producer_epoch = -1,
-                                  .base_sequence = -1,
-                                  .record_count = (int32_t)run->count};
-    struct run_reader r = {0};
-    struct record_fields f;
-    run_reader_start(&r, run, bytes, size);
-    while (run_reader_read(&r, &f) == 1) {
-        header.last_offset_delta = (int32_t)f.offset_delta;
-        if (run_timestamp_ms(run, &f) > header.max_timestamp_ms)
-            header.max_timestamp_ms = run_timestamp_ms(run, &f);
-    }
-    header.base_offset = run->first_offset + run->count - 1 - header.last_offset_delta;
-    memcpy(batch + BATCH_HEADER_SIZE, bytes, size);
-    batch_seal(batch, &header);
-    if (run->is_log_append_time)
-        batch_set_log_append_time(batch, header.size, run->base_timestamp_ms);
-    bytes_close(&visible);
-    return header.size;
+    const struct batch_options options = {.producer_id = -1,
+                                          .producer_epoch = -1,
+                                          .base_sequence = -1,
+                                          .attributes = run->is_log_append_time ? BATCH_LOG_APPEND_TIME : 0};
+    const size_t start = out->size;
+    struct batch_builder builder;
+    struct run_reader reader = {0};
+    struct record r;
+    batch_builder_init(&builder);
+    run_reader_start(&reader, run, bytes, size);
+    while (run_reader_next(&reader, &r) == 1)
+        batch_builder_add(&builder, r.timestamp_ms, r.key, r.key_size, r.value, r.value_size, r.headers,
+                          r.header_count);
+    if (builder.count > 0 && batch_builder_finish(&builder, &options, out) == 0)
+        batch_stamp(out->data + start, run->first_offset, -1);
+    run_reader_close(&reader);
+    batch_builder_close(&builder);
 }
 
 /* ---- reproducible ids ---- */

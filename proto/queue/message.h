@@ -130,11 +130,10 @@ struct record_run {
 
 /* Returns the run of all records of a batch. */
 struct record_run record_run_of_batch(const struct batch_header *header);
-/* Writes the run as a batch of at most BATCH_HEADER_SIZE + `size` bytes, without a producer or a leader
- * epoch. The records keep their deltas, so the result resembles the original batch after a compaction. They
- * lose HEADER_BCC. Returns the size. */
-size_t record_run_to_batch(const struct record_run *run, const void *bytes, size_t size,
-                           unsigned char *batch);
+/* Appends a batch to `out` that has the records as a run reader returns them, and no producer or leader
+ * epoch. It covers exactly the run's offsets. Its size can differ from the run's, because the records are
+ * encoded anew. */
+void record_run_to_batch(const struct record_run *run, const void *bytes, size_t size, struct bytes *out);
 
 /* Iterates over a run. The bytes need not be trusted. Start with a zeroed struct, which can be reused for any
  * number of runs. */

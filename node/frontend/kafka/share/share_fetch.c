@@ -1,5 +1,6 @@
 /* Handles ShareFetch. A response contains exactly the acquired records, so it satisfies both acquire modes.
  */
+#include "node/base/buf_take.h"
 #include "node/frontend/kafka/share/handlers.h"
 #include "node/frontend/kafka/share/share_request.h"
 
@@ -8,24 +9,14 @@ enum acquire_mode { ACQUIRE_BATCH_OPTIMIZED, ACQUIRE_RECORD_LIMIT };
 
 /* ---- the response ---- */
 
-static size_t batches_size(const struct share_result *result)
-{
-    size_t size = 0;
-    for (size_t i = 0; i < result->run_count; i++)
-        size += BATCH_HEADER_SIZE + result->runs[i].bytes.size;
-    return size;
-}
-
 /* The copy keeps a slow client from pinning the much larger buffers of which the runs can be parts. */
 static struct slice encode_batches(const struct share_result *result)
 {
-    struct buf *buffer = buf_create(batches_size(result));
-    struct slice batches = {buffer, buffer->data, 0};
-    for (size_t i = 0; i < result->run_count; i++) {
-        const struct delivered_run *d = &result->runs[i];
-        batches.size +=
-            record_run_to_batch(&d->run, d->bytes.data, d->bytes.size, batches.data + batches.size);
-    }
+    struct bytes encoded = {0};
+    for (const struct delivered_run *d = result->runs; d < result->runs + result->run_count; d++)
+        record_run_to_batch(&d->run, d->bytes.data, d->bytes.size, &encoded);
+    const struct slice batches = encoded.size > 0 ? slice_take(&encoded) : slice_none();
+    bytes_close(&encoded);
     return batches;
 }
 
@@ -61,7 +52,6 @@ static bool encode_partition(struct request *r, const struct share_result *resul
     p->acknowledge_error_code = share_partition_error(result->ack_status);
     p->acknowledge_error_message = share_error_message(result->ack_status, NULL);
     p->current_leader = share_leader_hint(hints, p->error_code, &result->route);
-    p->records = (struct kafka_bytes){NULL, (int32_t)batches_size(result)};
     p->acquired_records.items = KAFKA_NEW(&r->arena, share_acquired, result->run_count);
     if (p->acquired_records.items == NULL)
         return false;
@@ -69,12 +59,12 @@ static bool encode_partition(struct request *r, const struct share_result *resul
     return true;
 }
 
+/* `p` has an element for each result. The caller sets their records. */
 static bool encode_results(struct request *r, const struct share_call *call,
-                           struct kafka_share_fetch_response *response)
+                           struct kafka_share_fetch_partition *p, struct kafka_share_fetch_response *response)
 {
     struct kafka_share_fetch_topic *topics = KAFKA_NEW(&r->arena, share_fetch_topic, call->result_count);
-    struct kafka_share_fetch_partition *p = KAFKA_NEW(&r->arena, share_fetch_partition, call->result_count);
-    if (topics == NULL || p == NULL)
+    if (topics == NULL)
         return false;
     struct leader_hints hints;
     leader_hints_init(&hints, r);
@@ -102,14 +92,19 @@ static void on_fetched(struct share_call *call, int status)
     response.error_message = share_error_message(status, call->message);
     response.acquisition_lock_timeout_ms = share_lock_timeout_ms(call);
     struct slice *chunks = request_array(r, call->result_count, sizeof *chunks);
-    if (chunks == NULL || !encode_results(r, call, &response)) {
+    struct kafka_share_fetch_partition *partitions =
+        KAFKA_NEW(&r->arena, share_fetch_partition, call->result_count);
+    if (chunks == NULL || partitions == NULL || !encode_results(r, call, partitions, &response)) {
         kafka_reject_too_large(r);
         return;
     }
     unsigned count = 0;
-    for (size_t i = 0; i < call->result_count; i++)
-        if (call->results[i].run_count > 0)
-            chunks[count++] = encode_batches(&call->results[i]);
+    for (size_t i = 0; i < call->result_count; i++) {
+        struct slice batches = encode_batches(&call->results[i]);
+        partitions[i].records = (struct kafka_bytes){NULL, (int32_t)batches.size};
+        if (batches.size > 0)
+            chunks[count++] = batches;
+    }
     kafka_connection_mute(kafka_connection_of(r->connection), call->throttle_ms);
     kafka_respond_with_records(r, &response, chunks, count);
 }

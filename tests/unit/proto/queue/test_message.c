@@ -135,34 +135,37 @@ TEST(test_run_reader_wrong_size_or_count_returns_corrupt)
 
 TEST(test_run_to_batch_keeps_log_append_time)
 {
-    struct bytes batch = {0};
+    struct bytes batch = {0}, out = {0};
     struct batch_header decoded;
-    unsigned char out[256];
     struct record_run run = build_run(&batch);
     run.is_log_append_time = true;
-    size_t size =
-        record_run_to_batch(&run, batch.data + BATCH_HEADER_SIZE, batch.size - BATCH_HEADER_SIZE, out);
-    assert_int_equal(batch_header_decode(out, size, size, &decoded), 0);
+    record_run_to_batch(&run, batch.data + BATCH_HEADER_SIZE, batch.size - BATCH_HEADER_SIZE, &out);
+    assert_int_equal(batch_header_decode(out.data, out.size, out.size, &decoded), 0);
     assert_true(decoded.attributes & BATCH_LOG_APPEND_TIME);
     assert_int_equal(decoded.max_timestamp_ms, run.base_timestamp_ms);
     bytes_close(&batch);
+    bytes_close(&out);
 }
 
-TEST(test_run_to_batch_hides_bcc_keys_of_an_inbox)
+TEST(test_run_to_batch_hides_bcc_keys_and_relocation)
 {
-    const struct record_header headers[] = {header("a", "b"), header(HEADER_BCC, "secret")};
+    const struct record_header headers[] = {header("a", "b"), header(HEADER_BCC, "secret"),
+                                            header(HEADER_RELOCATED, "1")};
     const struct record_run run = {.first_offset = INBOX_FIRST_OFFSET, .count = 3};
-    unsigned char out[2][256];
-    size_t sizes[2];
-    for (size_t has_bcc = 0; has_bcc < 2; has_bcc++) {
+    struct bytes out[2] = {0};
+    for (size_t hides = 0; hides < 2; hides++) {
         struct batch_builder b;
         batch_builder_init(&b);
-        for (uint32_t i = 0; i < run.count; i++)
-            batch_builder_add(&b, i, "k", 1, "body", 4, headers, has_bcc && i == 1 ? 2 : 1);
-        sizes[has_bcc] = record_run_to_batch(&run, b.bytes.data + BATCH_HEADER_SIZE,
-                                             b.bytes.size - BATCH_HEADER_SIZE, out[has_bcc]);
+        for (uint32_t i = 0; i < run.count; i++) {
+            const bool is_relocated = hides && i == 1;
+            batch_builder_add(&b, is_relocated ? 99 : i, "k", 1, "body", 4, headers, is_relocated ? 3 : 1);
+        }
+        record_run_to_batch(&run, b.bytes.data + BATCH_HEADER_SIZE, b.bytes.size - BATCH_HEADER_SIZE,
+                            &out[hides]);
         batch_builder_close(&b);
     }
-    assert_int_equal(sizes[1], sizes[0]);
-    assert_memory_equal(out[1], out[0], sizes[0]);
+    assert_int_equal(out[1].size, out[0].size);
+    assert_memory_equal(out[1].data, out[0].data, out[0].size);
+    bytes_close(&out[0]);
+    bytes_close(&out[1]);
 }

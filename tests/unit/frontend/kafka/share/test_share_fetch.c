@@ -160,6 +160,9 @@ static void check_records(const struct kafka_share_fetch_partition *p)
         struct record record;
         assert_int_equal(batch_header_decode(p->records.data + at, size - at, size, &header), 0);
         assert_true(batch_crc_ok(p->records.data + at, &header));
+        /* franz-go rejects a batch whose offsets overlap those of the previous one. */
+        assert_true(range < p->acquired_records.count);
+        assert_int_equal(header.base_offset, ranges[range].first_offset + index);
         assert_int_equal(batch_reader_init(&reader, p->records.data + at, header.size, size), 0);
         while (batch_reader_next(&reader, &record) == 1) {
             assert_true(range < p->acquired_records.count);
@@ -286,6 +289,20 @@ TEST(test_messages_sent_to_the_queue_arrive_in_the_first_partition)
     assert_int_equal(ack(a, 0, 0, "A"), KAFKA_ERR_INVALID_RECORD_STATE);
     assert_int_equal(ack(a, INBOX_FIRST_OFFSET, INBOX_FIRST_OFFSET + 1, "A"), 0);
     assert_int_equal(visitor_describe(&admin, queue_id).acknowledged, 2);
+}
+
+/* The batch in the response is then smaller than the stored one. */
+TEST(test_message_with_hidden_keys_arrives_without_them)
+{
+    start("", 0);
+    assert_string_equal(fetch(a, 5), "");
+    test_publish_one(&publisher, (struct publication){.routing_key = "g@t",
+                                                      .hidden_keys = (const char *[]){"secret"},
+                                                      .hidden_key_count = 1});
+    test_publisher_confirm(&publisher);
+    fetch(a, 5);
+    assert_int_equal(a->result.acquired_records.count, 1);
+    assert_null(memmem(a->result.records.data, (size_t)a->result.records.size, "secret", 6));
 }
 
 TEST(test_invalid_acks_change_nothing)
