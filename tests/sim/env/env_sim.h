@@ -191,8 +191,8 @@ int sim_disk_overwrite(struct sim_host *host, const char *path, uint64_t positio
                        const char *from, uint64_t from_position);
 /* Makes the 4 KiB page at `position` unreadable, also across power losses. A read that touches the page fails
  * with ERR_IO, and so does a write of a part of it, because Linux reads the page first. The fault ends when
- * one write covers all of the file's bytes in the page, or a truncation removes them. Returns like
- * sim_disk_corrupt. */
+ * one write covers all of the file's bytes in the page, or a truncation removes them. The old bytes never
+ * return. Returns like sim_disk_corrupt. */
 int sim_disk_make_unreadable(struct sim_host *host, const char *path, uint64_t position);
 /* Returns true if the file has an unreadable page in the range. */
 bool sim_disk_is_unreadable(const struct sim_host *host, const char *path, uint64_t position, uint64_t size);

@@ -636,9 +636,15 @@ int sim_disk_make_unreadable(struct sim_host *host, const char *path, uint64_t p
     struct sim_inode *inode = find_inode(host, path);
     if (inode == NULL)
         return ERR_NOT_FOUND;
-    return position < inode->live.size && unreadable_pages_add(&inode->unreadable, position)
-               ? 0
-               : ERR_INVALID_ARGUMENT;
+    if (position >= inode->live.size || !unreadable_pages_add(&inode->unreadable, position))
+        return ERR_INVALID_ARGUMENT;
+
+    /* Otherwise the old bytes would return if a power loss undid the write that replaces the page. */
+    unsigned char garbage[UNREADABLE_PAGE_BYTES];
+    const uint64_t begin = position - position % sizeof(garbage);
+    memset(garbage, 0xbd, sizeof(garbage));
+    sim_inode_corrupt(inode, garbage, min_u64(sizeof(garbage), inode->live.size - begin), begin);
+    return 0;
 }
 
 bool sim_disk_is_unreadable(const struct sim_host *host, const char *path, uint64_t position, uint64_t size)

@@ -518,3 +518,22 @@ TEST(test_unreadable_page_fails_until_it_is_replaced)
     assert_int_equal(env_file_truncate(file, 2 * PAGE), 0);
     assert_false(sim_disk_is_unreadable(f->host, "/x", 0, sizeof(data)));
 }
+
+TEST(test_unreadable_page_stays_lost_if_a_power_loss_undoes_its_replacement)
+{
+    struct fixture *f = *state;
+    char back[4];
+    struct env_file *file = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
+    assert_int_equal(env_dir_sync(f->env, "/"), 0);
+    for (int round = 0; round < 20; round++) {
+        write_at(file, "old.", 4, 0);
+        assert_int_equal(env_file_sync(file), 0);
+        assert_int_equal(sim_disk_make_unreadable(f->host, "/x", 0), 0);
+        write_at(file, "new.", 4, 0);
+        sim_host_crash(f->host);
+        restart(f);
+        file = open_file(f, "/x", ENV_WRITE);
+        assert_int_equal(env_file_read(file, back, 4, 0), 4);
+        assert_memory_not_equal(back, "old.", 4);
+    }
+}
