@@ -1,13 +1,18 @@
 #!/usr/bin/env python3
 """Tests that no exemption or repetition can hide a difference in messages."""
+import importlib
 import unittest
+from pathlib import Path
 
 from differential import differences
-from differential.lockstep.exemptions import Exemption, Messages, differing
+from differential.amqp import differences as amqp
+from differential.lockstep.exemptions import Exemption, Messages, differing, is_published
 from differential.lockstep.sequences import Pace, Run, confirm
 from differential.lockstep.session import BaseSession
 
 EVERYTHING = [Exemption(".*", "Anything.")]
+HERE = Path(__file__).resolve().parent
+REFERENCE = HERE.parents[1] / "docs" / "reference"
 
 
 class Exemptions(unittest.TestCase):
@@ -23,6 +28,14 @@ class Exemptions(unittest.TestCase):
 
     def test_exemption_without_notice_is_rejected(self):
         self.assertRaises(ValueError, differing, "state", 1, 2, [Exemption(".*", "")])
+
+    def test_reference_states_each_difference(self):
+        differences.read_intended()
+        pages = [("amqp", amqp.FEATURES), ("management-api", amqp.MANAGEMENT)]
+        for protocol in (path.parent.name for path in HERE.glob("*/differences.py")):
+            pages.append((protocol, getattr(importlib.import_module(f"differential.{protocol}.differences"), "KNOWN", [])))
+        self.assertEqual([f"docs/reference/{page}.md must state: {row.notice}" for page, rows in pages for row in rows
+                          if not is_published(row.notice, REFERENCE / f"{page}.md")], [])
 
     def test_row_of_kafka_table_covers_no_records(self):
         for field, is_covered in ("timestamp", True), ("value", False), ("offset", False):

@@ -36,7 +36,8 @@ REQUEUE_WHEN_FULL = KnownDifference(
     "can get some that RabbitMQ drops.",
     [declare("q0", {"x-max-length": 1}), ["consume", dict(queue="q0", prefetch=3, auto_ack=False)], *map(publish, "abc"), ["recover", {}]])
 DECLARED_AGAIN = KnownDifference(
-    "An auto-delete queue keeps its messages for 30 s after another connection has declared it, if its consumer then loses its connection.",
+    "If the consumer of an auto-delete queue loses its connection just after another connection has declared the queue, "
+    "the queue keeps its messages for 30 s after that declaration.",
     [declare("q0", {}, auto_delete=True), CONSUME, declare("q0", {}, auto_delete=True, client=1), ["drop_connection", {}], publish("a"), get()])
 QUORUM_PRIORITIES = KnownDifference(
     "A quorum queue delivers the priorities from 5 to 31 strictly, as in RabbitMQ 4.3.",

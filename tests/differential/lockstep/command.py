@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from differential.lockstep import faults
-from differential.lockstep.exemptions import differing, is_published
+from differential.lockstep.exemptions import differing
 from differential.lockstep.sequences import CAREFUL, FAST, WITH_FAULTS, Run, confirm, shrink
 from support import install
 
@@ -58,7 +58,7 @@ def require(options, install_original, *packages):
 
 
 class Comparison:
-    """A subclass names the `original` broker, its reference `page`, the `variable` with Flotilla's addresses, and the classes `generator`
+    """A subclass names the `original` broker, the `variable` with Flotilla's addresses, and the classes `generator`
     and `session`. Its start_original(stack) returns an address, which that of an administrative API may follow after a comma.
     `competing` maps names to scenarios (competing.py)."""
     competing = {}
@@ -85,8 +85,6 @@ class Comparison:
 
     def check_fixed(self):
         def check(known):
-            if not is_published(known.notice, Path(install.TREE, "docs", "reference", self.page)):
-                self.problems.append("docs/reference/%s must state: %s" % (self.page, known.notice))
             run = self.start(known.steps, CAREFUL, reproduced=known).finish()
             if not any(field.has_messages for field in run.fields):
                 self.problems.append("This known difference did not occur: %s\n%s" % (known.notice, run.report(self.original)))

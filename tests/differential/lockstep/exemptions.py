@@ -18,7 +18,7 @@ class KnownDifference(NamedTuple):
     """An input for which other messages arrive. A sequence cannot continue after it, and begins again with its remaining steps
     (BaseSession.explain), or leaves it out (BaseSession.avoids).
 
-    It cannot be hidden: the test fails unless the protocol's reference page contains `notice`, and `steps` still show it."""
+    It cannot be hidden: the tests fail unless the protocol's reference page contains `notice`, and `steps` still show it."""
     notice: str
     steps: list
 
