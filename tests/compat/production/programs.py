@@ -90,7 +90,7 @@ PROGRAMS = {
     "spring-kafka": Program("Main.java", spring("import org.springframework.kafka.core.*;"), ["application.properties"]),
     "spring-rabbit": Program("Main.java", spring("""import org.springframework.amqp.*; import org.springframework.amqp.core.*;
 import org.springframework.amqp.rabbit.connection.*; import org.springframework.amqp.rabbit.core.*;
-import org.springframework.boot.amqp.autoconfigure.*;"""), ["application.properties"]),
+import org.springframework.boot.rabbitmq.autoconfigure.*;"""), ["application.properties"]),
     "confluent-kafka": Program("main.py", PYTHON % ("from confluent_kafka import KafkaException, Producer", "send"),
                                ["librdkafka.properties"]),
     "pika": Program("main.py", PYTHON % ("import pika\nfrom pika.adapters.utils.connection_workflow import AMQPConnectorException", "send")),
