@@ -118,7 +118,8 @@ public class Client implements ErrorListener {
             case "consumers" -> result.addAll(management.getConsumerNames(w[0]));
             case "consumer" -> {
                 var info = management.getConsumerInfo(w[0], w[1]);
-                Collections.addAll(result, info.getNumPending(), info.getNumAckPending(), info.getConsumerConfiguration().getMaxDeliver());
+                Collections.addAll(result, info.getNumPending(), info.getNumAckPending(), info.getConsumerConfiguration().getMaxDeliver(),
+                    info.getNumWaiting());
             }
             default -> runJetStream(management.jetStream(), command, w, result);
         }

@@ -165,7 +165,7 @@ func (c *connection) runManagement(ctx context.Context, command string, w []stri
 			check(err)
 		}
 		info := must(must(c.nc.JetStream(nats.MaxWait(timeout))).ConsumerInfo(w[0], w[1]))
-		return []any{info.NumPending, info.NumAckPending, info.Config.MaxDeliver}
+		return []any{info.NumPending, info.NumAckPending, info.Config.MaxDeliver, info.NumWaiting}
 	default:
 		return c.runJetStream(ctx, command, w)
 	}

@@ -115,7 +115,7 @@ class Connection:
                 return [info.name for info in await js.consumers_info(stream)]
             case "consumer", stream, name:
                 info = await js.consumer_info(stream, name)
-                return [info.num_pending, info.num_ack_pending, info.config.max_deliver]
+                return [info.num_pending, info.num_ack_pending, info.config.max_deliver, info.num_waiting]
             case "store", subject, headers, body:
                 ack = await js.publish(subject, body.encode(), headers=parse_headers(headers))
                 return [ack.stream, ack.seq, "true" if ack.duplicate else "false"]

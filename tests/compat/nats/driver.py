@@ -15,7 +15,7 @@ A message is SUBJECT|BODY|HEADERS. That of a consumer continues with |STREAM|CON
     stream STREAM                        returns MESSAGES FIRST LAST CONSUMERS SUBJECT...
     add-consumer STREAM CONFIG           creates or updates
     delete-consumer STREAM CONSUMER, consumers STREAM
-    consumer STREAM CONSUMER             returns PENDING ACK_PENDING MAX_DELIVER
+    consumer STREAM CONSUMER             returns PENDING ACK_PENDING MAX_DELIVER WAITING_PULLS
     store SUBJECT HEADERS BODY           returns STREAM SEQUENCE IS_DUPLICATE
     store-async SUBJECT BODY...          returns each sequence, or 0 for a message that was not confirmed
     bucket NAME                          with a history of 2, writes a=1,2,3, fails an update, and purges b. Returns VALUE REVISION,

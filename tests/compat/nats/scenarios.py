@@ -65,6 +65,11 @@ class Case(contextlib.ExitStack):
     def await_counts(self, js, pending, ack_pending):
         eventually(lambda: js("consumer", self.name, "worker")[:2], [str(pending), str(ack_pending)].__eq__)
 
+    def fetch_nothing(self, worker):
+        """A pull can outlast the client's wait, and NATS would count an attempt for the message that it then takes."""
+        same(worker("fetch", 1), [])
+        eventually(lambda: worker("consumer", self.name, "worker")[3], "0".__eq__)
+
 
 def durable(name, **settings):
     return {"durable_name": name, "ack_policy": "explicit", "ack_wait": 600 * SECOND_NS, **settings}
@@ -166,10 +171,10 @@ def streams(case):
 
 def consumers(case):
     js, worker = case.stream("a", "b"), case.consumer(max_deliver=5)
-    same(worker("consumer", case.name, "worker"), ["2", "0", "5"])
+    same(worker("consumer", case.name, "worker"), ["2", "0", "5", "0"])
     worker("add-consumer", case.name, durable("worker", max_deliver=7))
     same(deliveries(worker.fetch(1)), [("a", 1)])
-    eventually(lambda: js("consumer", case.name, "worker"), ["1", "1", "7"].__eq__)
+    eventually(lambda: js("consumer", case.name, "worker"), ["1", "1", "7", "0"].__eq__)
     same((js("consumers", case.name), js("stream", case.name)[3]), (["worker"], "1"))
     js("delete-consumer", case.name, "worker")
     eventually(lambda: fails(lambda: worker("consumer", case.name, "worker"), "10014"))
@@ -263,7 +268,7 @@ def max_deliver(case):
     for count in 1, 2, 3:
         same(deliveries(worker.fetch(1)), [("poison", count)])
         worker("nak", "poison")
-    same(worker("fetch", 1), [])
+    case.fetch_nothing(worker)
     js("store", case / "a", "-", "next")
     same(deliveries(worker.fetch(1)), [("next", 1)])
 
@@ -272,7 +277,7 @@ def max_ack_pending(case):
     case.stream("a", "b", "c")
     worker = case.consumer(max_ack_pending=2)
     worker.fetch(2)
-    same(worker("fetch", 1), [])
+    case.fetch_nothing(worker)
     worker("ack", "a")
     same(deliveries(worker.fetch(1)), [("c", 1)])
 
