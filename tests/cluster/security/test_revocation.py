@@ -13,6 +13,7 @@ import tempfile
 import urllib.error
 import urllib.request
 
+from support.ports import free_range
 from support.tls_node import HOST, TIMEOUT_S
 from support.wait import waiter
 
@@ -214,7 +215,7 @@ def check_revoked_node():
 with tempfile.TemporaryDirectory(prefix="flotilla-revocation-") as directory:
     os.chdir(directory)
     os.umask(0o022)
-    base = 12000 + os.getpid() % 7000  # Below the range of ephemeral ports.
+    base = free_range(100)
     ports = {protocol: base + 10 * (i + 1) for i, protocol in enumerate(PROTOCOLS)}
     succeed("flotilla", "init", "--peers", ",".join(f"{n}@{HOST}:{base + n}" for n in (1, 2, 3)),
             "--client-port", str(ports["native"]), "--kafka-port", str(ports["kafka"]), "--http-port", str(ports["http"]),
