@@ -527,7 +527,7 @@ static const struct range *back_behind(const struct served_queue *q, const struc
  * cursor, because the cursor may need the capacity. */
 static const struct range *first_leasable(const struct served_queue *q, unsigned level)
 {
-    const struct range *r = first_ready(q, level);
+    const struct range *r = ranks_prefer_returned(q, first_ready(q, level));
     const struct range *back = back_behind(q, r);
     r = back != NULL && ranks_precedes(q, back, r) ? back : r;
     if (r == NULL || !awaits_cursor(q, r))

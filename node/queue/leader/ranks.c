@@ -28,6 +28,16 @@ int64_t ranks_next(const struct served_queue *q, const struct range *range)
     return last->rank + (range->first < last->first);
 }
 
+const struct range *ranks_prefer_returned(const struct served_queue *q, const struct range *first)
+{
+    if (first == NULL || first->deliveries > 0 || first->rank != 0 ||
+        !served_queue_has(q, RULE_REDELIVERS_IN_ORDER))
+        return first;
+    const struct range *r =
+        range_set_seek(&q->state->open, RANGES_READY, &(struct range){.level = first->level, .rank = 1});
+    return r != NULL && r->level == first->level && r->deliveries > 0 && !rank_is_back(r) ? r : first;
+}
+
 const struct range *ranks_first_at_back(const struct range_set *set, unsigned level)
 {
     const struct range *r =

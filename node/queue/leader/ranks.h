@@ -29,6 +29,9 @@ void ranks_choose_end(const struct served_queue *q, struct range *range, enum re
 /* Returns the rank with which a range becomes ready: the last at the back if it is marked, or at the front.
  */
 int64_t ranks_next(const struct served_queue *q, const struct range *range);
+/* Returns the range with which a level begins, given its first ready one or NULL. They differ because a new
+ * message that is open can have the rank 0, although the ranks of returned ones count from 1. */
+const struct range *ranks_prefer_returned(const struct served_queue *q, const struct range *first);
 /* Returns the level's first range at the back that its key does not block, or NULL. */
 const struct range *ranks_first_at_back(const struct range_set *set, unsigned level);
 /* Returns true if a range at the back precedes the ready message at `other->first`, priorities aside. */

@@ -18,6 +18,21 @@ TEST(test_quorum_queue_redelivers_in_the_order_of_return)
     rig_stop(r);
 }
 
+/* The cursor opens the second message to get past it. A redrive that fails leaves such a message too. */
+TEST(test_returned_message_precedes_a_new_one_that_is_open)
+{
+    struct rig *r = rig_start("rules=redelivers-in-order;order=key");
+    publish(r, "xxy");
+    consume(r, 1, NULL, KEY_AFFINITY_NONE, 2);
+    assert_received(r, 1, "0 2");
+    rig_settle(r, 1, OUTCOME_RELEASE, 2, 1, 1);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    rig_run(r, 50);
+    rig_credit(r, 1, 1);
+    assert_received(r, 1, "2#2");
+    rig_stop(r);
+}
+
 TEST(test_consumers_of_a_dead_node_return_messages_oldest_first)
 {
     for (int elects = 0; elects < 2; elects++) {
