@@ -165,12 +165,14 @@ static uint64_t release_idle(struct libraft *lr)
     return bytes + SNAPSHOT_COST_BYTES;
 }
 
-void entry_memory_snapshot_idle(struct libraft *lr)
+void entry_memory_request_snapshot(struct libraft *lr)
 {
     const uint64_t bytes = lr->entry_bytes;
     const bool has_uncounted_entry = lr->has_uncounted_entry;
-    if (!is_settled(lr) || !snapshot_take_idle(lr))
+    if (!is_settled(lr) || !snapshot_take_idle(lr)) {
+        raft_set_snapshot_threshold(&lr->raft, 1);
         return;
+    }
     entry_memory_set(lr, bytes);
     lr->has_uncounted_entry = has_uncounted_entry;
 }

@@ -41,8 +41,9 @@ void entry_memory_note_started(struct libraft *lr);
 void entry_memory_strip_oldest(struct libraft *lr);
 /* Returns the index up to which the entries have expired, or are not in memory any more. */
 uint64_t entry_memory_expired_index(const struct libraft *lr);
-/* Takes a snapshot that frees no entry, unless entries are in flight. */
-void entry_memory_snapshot_idle(struct libraft *lr);
+/* Takes a snapshot that frees no entry. If entries are in flight, which they may always be, libraft takes an
+ * ordinary snapshot when it applies the next one. */
+void entry_memory_request_snapshot(struct libraft *lr);
 /* Sweeps all Raft groups if that is due. Call it with each tick of the consensus layer. */
 void entry_memory_tick(struct consensus *c);
 

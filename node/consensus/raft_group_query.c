@@ -215,7 +215,7 @@ bool raft_group_secure_snapshot(struct raft_group *g, uint64_t index)
     if (!raft_group_is_running(g) || raft_group_has_failed(g))
         return false;
     if (libraft_snapshot_index(g->libraft) < index)
-        entry_memory_snapshot_idle(g->libraft);
+        entry_memory_request_snapshot(g->libraft);
     if (libraft_snapshot_index(g->libraft) >= index && !raft_group_disk_is_full(g))
         journal_flush_now(g->consensus->options.journal);
     return false;

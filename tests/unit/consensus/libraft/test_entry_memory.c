@@ -262,6 +262,26 @@ TEST_WITH(test_leader_keeps_the_entries_that_a_stopped_follower_lacks, set_up_ro
     assert_true(libraft_compacted_index(lr) < last_index);
 }
 
+/* On a slow disk, a trickle of entries keeps one in flight, and takes long to fill the budget. */
+TEST_WITH(test_group_that_is_never_idle_takes_a_requested_snapshot, set_up_roomy, simulated_tear_down)
+{
+    struct test_node *leader = &cluster->nodes[simulated_leader(&simulated)];
+    struct raft_group *g = leader->groups[0].group;
+    simulated_propose(&simulated, 1, SMALL_PAYLOAD);
+    simulated_settle(&simulated);
+    const uint64_t index = raft_group_applied_index(g);
+    assert_true(raft_group_snapshot_index(g) < index);
+
+    bool is_secured = false;
+    for (unsigned polls = 0; polls < 5 && !is_secured; polls++) {
+        cluster_propose(cluster, leader, 0, SMALL_PAYLOAD);
+        sim_run_for(simulated.sim, 1);
+        is_secured = raft_group_secure_snapshot(g, index);
+        sim_run_for(simulated.sim, 50 * MS);
+    }
+    assert_true(is_secured);
+}
+
 /* The first entry counts as stored before it is durable. If a power loss took it and left a snapshot of it,
  * the replica would be corrupt. */
 TEST_WITH(test_group_without_a_first_leader_takes_no_snapshot, NULL, simulated_tear_down)
