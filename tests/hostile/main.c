@@ -90,7 +90,6 @@ static bool passes(const char *name, struct attack *first, unsigned count)
     return is_expected;
 }
 
-/* With the sabotage, the last part of an attack takes bob's share. */
 static bool passes_stored(unsigned seed)
 {
     int status;
@@ -103,20 +102,27 @@ static bool passes_stored(unsigned seed)
         _exit(EXIT_SUCCESS);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
-    if ((status != 0) != options.sabotages)
+    if (status != 0 && !options.sabotages)
         printf("\nFAILED: hostile --stored %u\n", seed);
-    return (status != 0) == options.sabotages;
+    return status == 0;
 }
 
+/* With the sabotage, the last part of an attack takes bob's share. A seed with a storm of dead letters omits
+ * that part, so the first seed that fails is enough. */
 static int attack_through_definitions(void)
 {
     unsigned failures = 0;
     world_open(&world);
     stored_prepare(&world);
     printf("%-8s %8s %8s %8s %8s\n", "seed", "stored", "sent", "CPU ms", "allowed");
-    for (unsigned seed = options.first_seed; seed <= options.last_seed; seed++)
+    for (unsigned seed = options.first_seed; seed <= options.last_seed; seed++) {
         failures += !passes_stored(seed);
-    return failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+        if (options.sabotages && failures > 0)
+            return EXIT_SUCCESS;
+    }
+    if (options.sabotages)
+        puts("FAILED: no seed has detected the sabotage");
+    return failures == 0 && !options.sabotages ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 static bool parse_seeds(const char *text)
