@@ -19,6 +19,8 @@ enum {
     ALLOCATE_STEP = 256 * 1024,
     /* Freeing space on a full disk needs records, so this much is allocated ahead of them. */
     SPARE_BYTES = 128 * 1024,
+    /* Lazy records stop waiting at this size, so that large snapshots do not pile up in memory. */
+    BUFFER_BYTES = 1024 * 1024,
     FRAME_BYTES = 1 << 30, /* The frame size field has 32 bits. */
 };
 static const uint64_t lazy_ns = NS_PER_S;
@@ -249,6 +251,12 @@ static void journal_wake(struct journal *j)
     }
 }
 
+static void free_if_large(struct bytes *buffer)
+{
+    if (buffer->capacity > BUFFER_BYTES)
+        bytes_close(buffer);
+}
+
 static void journal_flush_succeeded(struct journal *j)
 {
     if (j->no_space)
@@ -270,6 +278,8 @@ static void journal_flush_succeeded(struct journal *j)
         j->position += j->flush.image.size;
     }
     last_page_add(&j->last_page, j->flush.image.data, j->flush.image.size);
+    free_if_large(&j->flushing);
+    free_if_large(&j->flush.image);
     journal_wake(j);
     if (j->options.durable != NULL)
         j->options.durable(j->options.data, j->durable);
@@ -421,7 +431,7 @@ uint64_t journal_put(struct journal *j, const struct journal_record *record, boo
                           record->payload_size);
     journal_apply(j, record);
     j->sequence++;
-    if (lazy) {
+    if (lazy && j->pending.size < BUFFER_BYTES) {
         journal_start_lazy_timer(j);
     } else {
         j->urgent = true;

@@ -141,7 +141,7 @@ struct journal_scrub journal_get_scrub(const struct journal *j);
 
 /* The put functions return the sequence number to wait for. Puts from one loop iteration become durable
  * together. The *_lazy variants do not trigger a flush: they are included in the next one, which starts
- * within a second. */
+ * within a second, or once a MiB of records waits. */
 uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
 void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
 uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot);

@@ -1,5 +1,6 @@
 /* Tests that durable journal state survives a restart, and that concurrent puts share syncs. */
 #include "node/storage/journal/journal_format.h"
+#include "node/storage/journal/journal_internal.h"
 #include "proto/crc32c.h"
 #include "tests/unit/storage/helper_journal.h"
 #include <stdio.h>
@@ -130,6 +131,20 @@ TEST(test_lazy_journal_put_triggers_no_immediate_sync)
     uint64_t start_ns = env_clock_ns(f->env);
     fixture_sync_journal(f, journal_put_snapshot_lazy(f->journal, 7, slice_none()));
     assert_true(env_clock_ns(f->env) - start_ns >= 500 * MS);
+}
+
+TEST(test_large_lazy_snapshot_does_not_stay_in_the_buffers)
+{
+    static unsigned char state_bytes[2 << 20];
+    struct fixture *f = *state;
+    struct journal *j = f->journal;
+    struct slice snapshot = slice_copy(state_bytes, sizeof(state_bytes));
+
+    uint64_t sequence = journal_put_snapshot_lazy(j, 7, snapshot);
+    assert_true(j->urgent);
+    fixture_sync_journal(f, sequence);
+    assert_true(j->pending.capacity + j->flushing.capacity + j->flush.image.capacity < sizeof(state_bytes));
+    slice_unref(&snapshot);
 }
 
 TEST(test_journal_close_flushes_lazy_puts)
