@@ -7,6 +7,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/notifications.h"
+#include "tests/built_protocols.h"
 #include "tests/unit/frontend/access/share_fixture.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
@@ -167,6 +168,8 @@ static bool way_leaves_room(void)
 
 TEST_WITH(test_every_way_to_store_a_definition_takes_the_share, NULL, NULL)
 {
+    if (!HAS_SQS)
+        skip(); /* The ways use exchanges of the type x-sns. */
     for (way = ways; way < ways + COUNT_OF(ways); way++) {
         for (int is_sabotaged = 0; is_sabotaged <= (way == ways); is_sabotaged++) {
             print_message("way %td\n", way - ways);
@@ -295,6 +298,8 @@ TEST(test_sources_of_a_policy_are_charged_and_paced)
 {
     enum { QUEUES = 60, GLOB_BYTES = 15000, CALLS = 16 };
     struct env *env = node.cluster.nodes[0]->env;
+    if (!HAS_SQS)
+        skip();
     MUST(&node.admin, "putExchange", "{'exchange': 'sns', 'type': 'x-sns'}");
     for (unsigned i = 0; i < QUEUES; i++) {
         MUST(&node.admin, "putQueue",

@@ -12,9 +12,9 @@
 #endif
 #if HAS_PULSAR
 #include "tests/unit/support/protocols/pulsar_client.h"
+#endif
 
 #include "tests/runner/c_test.h"
-#endif
 
 enum { MAX_CONNECTIONS = 4, SETTLE_MS = 200 };
 

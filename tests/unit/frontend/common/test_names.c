@@ -17,9 +17,9 @@
 #endif
 #if HAS_PULSAR
 #include "tests/unit/support/protocols/pulsar_client.h"
+#endif
 
 #include "tests/runner/c_test.h"
-#endif
 
 #define CHANGE(...) assert_int_equal(client_run(&admin, NULL, __VA_ARGS__), 0)
 
