@@ -1,9 +1,9 @@
 /* A silent node is replaced before the election timeout, and a node that is only delayed is not. These tests
  * run on simulated hosts, with the default timeouts. */
-#include "tests/unit/consensus/helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/env_ops.h"
 #include "node/env/sabotage.h"
+#include "tests/unit/consensus/helper_simulated.h"
 #include <stdint.h>
 
 #include "tests/runner/c_test.h"
@@ -125,8 +125,8 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
 
 TEST(test_only_requests_for_leader_fail_when_node_is_silent)
 {
-    int for_leader = 1, for_node = 1;
-    struct rpc_request requests[] = {{.data = &for_leader}, {.data = &for_node}, {0}};
+    static int for_leader = 1, for_node = 1; /* The last request outlives this function. */
+    static struct rpc_request requests[] = {{.data = &for_leader}, {.data = &for_node}, {0}};
     const struct rpc_body body = {0};
     start_cluster(3, SABOTAGE_NONE);
     struct rpc *rpc = cluster->nodes[(leader + 1) % 3].rpc;

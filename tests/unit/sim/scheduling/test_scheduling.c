@@ -25,6 +25,8 @@ TEST(test_trials_follow_the_model)
             failed++;
         }
         cluster_unregister_loggers(&fixture.cluster);
+        for (unsigned i = 0; i < FIXTURE_NODES; i++)
+            sim_host_kill(fixture.cluster.nodes[i].host);
         sim_destroy(fixture.sim);
     }
     assert_int_equal(failed, 0);
