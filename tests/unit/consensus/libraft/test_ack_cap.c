@@ -37,6 +37,8 @@ static void set_up(unsigned guards, uint64_t seed)
 
 static void tear_down(void)
 {
+    for (unsigned i = 0; i < 3; i++)
+        sim_host_kill(hosts[i]);
     sim_destroy(sim);
     for (unsigned i = 0; i < 3; i++)
         cluster.nodes[i].logger = NULL;
