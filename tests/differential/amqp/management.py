@@ -180,7 +180,8 @@ class Broker:
     def is_own(self, item):
         """The broker has other virtual hosts and users."""
         is_user_or_vhost = "password_hash" in item or "vhost" not in item and ("metadata" in item or item.get("name") == "/")
-        return item["name"] in (self.names["u"], self.names["v"]) if is_user_or_vhost else item.get("vhost", self.names["v"]) == self.names["v"]
+        vhost = (item["queue"] if "consumer_tag" in item else item).get("vhost", self.names["v"])
+        return item["name"] in (self.names["u"], self.names["v"]) if is_user_or_vhost else vhost == self.names["v"]
 
     def own(self, value):
         if isinstance(value, list):
