@@ -146,14 +146,26 @@ static void start_new_replica(struct raft_group *g)
         election_campaign_if_preferred(g);
 }
 
+static void store_first_term(struct raft_group *g)
+{
+    raft_group_await_record(
+        g, journal_put_hard_state(g->consensus->options.journal, g->id, g->life.first_term, 0));
+}
+
+/* The log and the journal sync independently, so a crash can keep entry 1 and lose the first term. */
+static bool has_lost_first_term(const struct raft_group *g, uint64_t term)
+{
+    return term <= BOOTSTRAP_TERM && g->life.first_term > BOOTSTRAP_TERM &&
+           log_last_term(g->log) == BOOTSTRAP_TERM;
+}
+
 /* Writes entry 1: the configuration in term 1, which is identical on all initial replicas. No votes are cast
  * in that term, so the journal need not store it until the first vote. */
 static void bootstrap(struct raft_group *g, uint64_t term)
 {
     const struct node_set *voters = &g->members.assumed;
     if (term < g->life.first_term)
-        raft_group_await_record(
-            g, journal_put_hard_state(g->consensus->options.journal, g->id, g->life.first_term, 0));
+        store_first_term(g);
     else if (term == 0)
         journal_put_hard_state_lazy(g->consensus->options.journal, g->id, BOOTSTRAP_TERM, 0);
     struct log_entry entry = {.index = 1,
@@ -277,6 +289,8 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     bool may_bootstrap = !is_blank(g, &state) || uninitialized_note_blank(g, &state);
     only_replica_note_opened(g);
     uninitialized_note_opened(g, state.snapshot.size > 0);
+    if (!raft_group_is_closing(g) && has_lost_first_term(g, state.term))
+        store_first_term(g);
     if (!raft_group_is_closing(g) && may_bootstrap && is_blank(g, &state))
         bootstrap(g, state.term);
     else

@@ -270,6 +270,7 @@ static void open_group(struct test_node *node, unsigned number)
         .replicas = replicas,
         .replica_count = founders,
         .joins = node->id > founders || node->id == c->late_node_id,
+        .first_term = c->first_term,
         .segment_bytes = c->segment_bytes,
         .cache_bytes = 1 << 20,
         .detects_wiped_disk = c->detects_wiped_disk,

@@ -64,6 +64,7 @@ struct test_cluster {
     uint64_t entry_memory_bytes;
     uint64_t entry_memory_total_bytes;
     uint64_t segment_bytes;
+    uint64_t first_term;
     size_t state_bytes; /* Bytes of padding in each snapshot. */
     bool detects_wiped_disk;
     bool pushes_commits;

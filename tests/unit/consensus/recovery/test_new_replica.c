@@ -53,6 +53,23 @@ TEST(test_new_replica_survives_power_loss_before_journal_sync)
     assert_false(simulated_is_corrupt(&simulated, 0));
 }
 
+/* The first start leaves the same files as a crash after the log's sync and before the journal's. */
+TEST(test_new_replica_enters_its_first_term_after_a_crash_has_lost_it)
+{
+    enum { FIRST_TERM = 1000 };
+    assert_true(simulated_run_until(&simulated, 500, is_open, first));
+    assert_false(journal_is_durable(first));
+    simulated_kill(&simulated, 0);
+
+    simulated.cluster.first_term = FIRST_TERM;
+    simulated_start(&simulated, 0);
+    simulated_await_open(&simulated, 0);
+    assert_int_equal(raft_group_term(first->groups[0].group), FIRST_TERM);
+    simulated_start_all_but(&simulated, 0);
+    simulated_settle(&simulated);
+    simulated_propose(&simulated, 10, 100);
+}
+
 /* The third voter opens its replica only after the members have changed. It has lost nothing, so it may vote.
  */
 TEST(test_late_initial_voter_helps_to_elect_a_leader)
