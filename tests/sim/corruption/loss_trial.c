@@ -390,11 +390,14 @@ static void audit(struct loss_trial *t)
             break;
     if (find_loss(t, LOSS_ACCEPTED) != NULL)
         history_fail(&t->run->history, "no progress: an accepted loss is not reported as carried out");
-    for (struct lossy_record *r = t->topic.records; r < t->topic.records + t->topic.end_offset; r++)
-        if (r->fate == LOSSY_ACCEPTED)
-            r->fate = LOSSY_GONE;
     lossy_topic_write(&t->topic, 4);
     await_clients(t);
+
+    /* A restart can bring a copy back from the WAL before a leader withdraws the loss, or just after its
+     * acceptance. The replicas do not give up such a record. */
+    for (struct lossy_record *r = t->topic.records; r < t->topic.records + t->topic.end_offset; r++)
+        if (r->fate == LOSSY_ACCEPTED && !r->is_read)
+            r->fate = LOSSY_GONE;
     restart_some(t);
     memset(t->topic.read_offsets, 0, sizeof(t->topic.read_offsets));
     await_clients(t);

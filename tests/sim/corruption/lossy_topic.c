@@ -123,6 +123,8 @@ static struct lossy_record *check_record(struct lossy_topic *t, const struct rec
     if (fault != NULL)
         history_fail(&t->run->history, "%s gets %s at offset %" PRId64 " of " LOSS_TRIAL_TOPIC, client, fault,
                      got->offset);
+    else
+        r->is_read = true;
     return fault == NULL ? r : NULL;
 }
 

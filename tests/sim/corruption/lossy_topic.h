@@ -14,7 +14,7 @@ enum { LOSSY_OFFSETS_MAX = 1024, LOSSY_REPLICAS_MAX = 3 };
 enum lossy_fate {
     LOSSY_KEPT,
     LOSSY_ACCEPTED, /* The operator has accepted its loss. */
-    LOSSY_GONE,     /* The replicas have carried that out. */
+    LOSSY_GONE,     /* The replicas have carried that out, and no client has read it. */
 };
 
 struct lossy_transaction {
@@ -25,6 +25,7 @@ struct lossy_transaction {
 struct lossy_record {
     size_t size;                                 /* Of the value, or 0 for a marker. */
     const struct lossy_transaction *transaction; /* May be NULL. */
+    bool is_read;                                /* By any client. */
     bool is_delivered, is_finished;              /* By the queue. */
     enum lossy_fate fate;                        /* The trial sets it. */
 };
