@@ -289,13 +289,16 @@ static void consider_survey(struct served_queue *q)
     uint64_t now_ns = env_now_ns(q->leader->log->env);
     /* The reads of repeated surveys stay proportional to the traffic if each has twice the records. */
     bool has_doubled = c->futile_settled > 0 && settled / 2 >= c->futile_settled;
-    if (now_ns < c->paused_until_ns && !has_doubled) {
+    /* A pause can be longer than the erasure deadline. Each round of erasure ends it at most once. */
+    bool has_new_erasure = c->phase == RELOCATION_IDLE && q->leader->erasure_end > c->erasure_end;
+    if (now_ns < c->paused_until_ns && !has_doubled && !has_new_erasure) {
         leader_wake_in(q->leader, c->paused_until_ns - now_ns);
     } else if (c->phase == RELOCATION_WATCHING && oldest_live_offset(q->state) < c->end) {
         *c = (struct relocation){.phase = RELOCATION_SURVEYING,
                                  .offset = oldest_live_offset(q->state),
                                  .end = settled_end(q->leader->log, q->state),
-                                 .settled = settled};
+                                 .settled = settled,
+                                 .erasure_end = q->leader->erasure_end};
     } else {
         *c = (struct relocation){.phase = RELOCATION_WATCHING,
                                  .end = settled_end(q->leader->log, q->state),

@@ -49,6 +49,7 @@ struct relocation {
     uint64_t unopened;      /* The messages of the survey that are still in the backlog. */
     int64_t settled;        /* The estimated number of settled records in the survey. */
     int64_t futile_settled; /* That number, if the survey has ended without a goal. */
+    int64_t erasure_end;    /* The leader's, at the start of the survey. */
     uint64_t last_entry;    /* The next step waits for its commit. */
     uint64_t paused_until_ns;
 };

@@ -155,6 +155,31 @@ TEST(test_prefix_with_a_quarter_of_waiting_bytes_is_not_relocated)
     rig_stop(r);
 }
 
+static void erase_below(struct rig *r, int64_t offset)
+{
+    r->leader->log.listener->release_below(r->leader->log.listener_data, offset);
+}
+
+/* The first erasure has no settled record to free, so its survey ends without a result. */
+TEST(test_erasure_does_not_wait_for_the_pause_after_an_earlier_survey)
+{
+    enum { WATCH_MS = 2000 };
+    struct rig *r = start("");
+    add_backed_off(r, MESSAGE(0));
+    rig_publish(r, 1, MESSAGE(0));
+    rig_run(r, 5);
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 1);
+    erase_below(r, 1);
+    rig_run(r, WATCH_MS + 500);
+    assert_int_equal(r->start_offset, 0);
+
+    erase_below(r, 2);
+    rig_run(r, WATCH_MS + 500);
+    assert_int_equal(r->start_offset, 2);
+    assert_counts(r, 0, 1, 1);
+    rig_stop(r);
+}
+
 /* Publishes and acknowledges as much as add_settled with the priority 1, while lower ones wait. */
 static void add_urgent(struct rig *r)
 {
