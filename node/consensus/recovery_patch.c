@@ -302,6 +302,9 @@ static struct lost_entries find_lost(const struct patch_fetch *f, const struct l
         lost.end_offset = t->next_offset;
         *term = t->term_before_next;
     }
+    /* A data batch after the hole is invalid unless the replacement ends in its term. */
+    if (*term == 0 && t->next_index == lost.end_index)
+        *term = t->term_before_next;
     /* The next segment begins with a hole too, which gets the offsets of both. */
     if (has_end(needed) && lost.end_offset < 0)
         lost.end_offset = lost.first_offset;

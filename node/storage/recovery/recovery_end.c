@@ -215,6 +215,18 @@ static int64_t derive_base_offset(const struct recovery *r, struct env_file *fil
     return is_counted ? max_i64(second.base_offset - batch_offset_count(&first), -1) : -1;
 }
 
+/* Returns the term of the entry before the segment, or 0 if it is unknown. A data batch has that term too,
+ * but no CRC covers it, so the second batch must confirm it. */
+static uint64_t derive_previous_term(const struct recovery *r, struct env_file *file,
+                                     const struct batch_header *first)
+{
+    struct batch_header second;
+
+    bool is_confirmed = !batch_is_control(first) && recovery_read_header(r, file, first->size, &second) &&
+                        second.leader_epoch == first->leader_epoch;
+    return is_confirmed && first->leader_epoch > 0 ? (uint64_t)first->leader_epoch : 0;
+}
+
 /* ---- the end of the hole ---- */
 
 bool recovery_find_segment_begin(const struct recovery *r, uint64_t base_index, struct log_position *at)
@@ -245,6 +257,8 @@ bool recovery_find_segment_begin(const struct recovery *r, uint64_t base_index, 
         if (is_read && batch_is_control(&first) && (uint64_t)first.leader_epoch == at->term &&
             at->term != r->end.term)
             at->term = 0;
+        if (is_read && at->term == 0)
+            at->term = derive_previous_term(r, file, &first);
         env_file_close(r->env, file);
     }
     return base_index > r->end.index && (at->offset < 0 || at->offset >= r->end.offset);

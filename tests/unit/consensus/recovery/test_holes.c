@@ -551,6 +551,51 @@ static void no_replica_has_the_offset_of_a_segment(void)
     assert_in_range(cluster->hole.end_offset, first_end.offset + 1, first_end.offset + PAGE / PAYLOAD + 1);
 }
 
+/* The first replica loses its first segment, and the index that has the term of that segment's last entry. */
+static void lose_the_term_before_the_second_segment(int64_t others_start_offset)
+{
+    char path[FORMAT_PATH_MAX];
+    for (unsigned i = 1; i < NODES; i++)
+        (void)raft_group_trim(cluster->nodes[i].groups[0].group, others_start_offset);
+    sim_run_for(simulated.sim, 30000ull * MS);
+    assert_true(log_first_index(log_of(1)) >= first_end.index);
+
+    simulated_kill_all(&simulated);
+    path_of(0, ".log", path);
+    assert_int_equal(sim_disk_lose_file(simulated.hosts[0], path), 0);
+    segment_path_of(0, first_end.index, ".idx", path);
+    assert_int_equal(sim_disk_lose_file(simulated.hosts[0], path), 0);
+    cluster->gives_up = true;
+}
+
+static void assert_only_the_first_segment_is_given_up(void)
+{
+    simulated_start_all(&simulated);
+    sim_run_for(simulated.sim, 10000ull * MS);
+    assert_whole(MANY);
+    assert_int_equal(cluster->hole.end_index, first_end.index);
+}
+
+static void only_the_next_batches_have_the_term(void)
+{
+    write_and_trim(0);
+    lose_the_term_before_the_second_segment(2 * ENTRIES);
+    assert_only_the_first_segment_is_given_up();
+}
+
+/* The second batch is erased, so nothing in the file confirms the term of the first. */
+static void only_the_peers_have_the_term(void)
+{
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(0);
+    note_starts(0, 2);
+    lose_the_term_before_the_second_segment(first_end.offset);
+    segment_path_of(0, first_end.index, ".log", path);
+    const uint64_t batch_size = starts[0][1].position - starts[0][0].position;
+    assert_int_equal(sim_disk_overwrite(simulated.hosts[0], path, batch_size, BATCH_HEADER_SIZE, NULL, 0), 0);
+    assert_only_the_first_segment_is_given_up();
+}
+
 /* The first replica can only be refilled, because the others have deleted the entries of its hole. They have
  * not yet found their own hole, whose last copy is behind that one. */
 static void the_last_copy_is_behind_a_deleted_entry(void)
@@ -749,6 +794,18 @@ TEST(test_hole_before_a_segment_without_an_offset_is_no_tail)
     variant = (struct variant){FLIPPED_BIT, true, true, true};
     run_variant(the_last_copy_follows_a_segment_without_an_offset);
     run_variant(no_replica_has_the_offset_of_a_segment);
+}
+
+TEST(test_given_up_entries_take_the_term_of_the_next_segment)
+{
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(only_the_next_batches_have_the_term);
+}
+
+TEST(test_given_up_entries_take_the_term_that_a_peer_reports)
+{
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(only_the_peers_have_the_term);
 }
 
 TEST(test_replica_with_a_last_copy_does_not_truncate)
