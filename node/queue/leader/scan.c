@@ -9,12 +9,14 @@
 #include "proto/queue/edit.h"
 #include "proto/queue/position.h"
 #include "proto/util/memory.h"
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 enum {
     STEP_BYTES = 4 * 1024 * 1024, /* Limit on the records that one step examines. */
     REDRIVE_WINDOW = 8192,        /* A redrive waits while this many messages are moving. */
+    METADATA_POLL_MS = 10,
 };
 
 struct leader_scan {
@@ -270,6 +272,17 @@ static int visit(struct served_queue *q, const struct leader_scan *scan, const s
     return 0;
 }
 
+/* Returns true if this node may lack a redrive's target or its latest settings, which check_redrive needs. */
+static bool awaits_target(const struct served_queue *q, const struct leader_scan *scan)
+{
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_REDRIVE)
+        return false;
+    return !runtime->may_route(runtime->data) ||
+           (metadata_queue_by_id(runtime->metadata(runtime->data), scan->target_queue_id) == NULL &&
+            !runtime->queue_was_deleted(runtime->data, scan->target_queue_id));
+}
+
 struct output *scan_step(struct served_queue *q, const struct leader_scan *scan, const struct recipient *from)
 {
     const struct queue_log *log = q->leader->log;
@@ -283,6 +296,10 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
     }
     if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_LIST && !dispatch_has_capacity(q, from->peer.node_id))
         return NULL;
+    if (awaits_target(q, scan)) {
+        leader_wake_in(q->leader, METADATA_POLL_MS * NS_PER_MS);
+        return NULL;
+    }
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     if (scan->horizon > 0 && scan->horizon < renumbered->new_end && scan->from_offset < renumbered->old_end) {
         o->result.error = ERR_CONFLICT;

@@ -256,6 +256,7 @@ TEST(test_scan_discards_and_redrives_selected_messages_of_the_backlog)
     for (int i = 1; i <= 6; i++)
         rig_publish(r, 1, MESSAGE(.color = i % 2 == 0 ? "red" : "blue"));
     assert_int_equal(rig_scan(r, SCAN(DISCARD, .selector = (char *)"color = 'red'"))->count, 4);
+    r->queues[2].state = RIG_DELETED; /* The scan would wait for an unknown target. */
     assert_int_equal(
         rig_scan(r, SCAN(REDRIVE, .from_offset = 3, .end_offset = 4, .target_queue_id = 2))->count, 1);
     assert_int_equal(rig_scan(r, SCAN(COUNT, .dead_queue = (char *)"other"))->count, 0);

@@ -161,6 +161,40 @@ TEST(test_redrive_to_another_attached_queue_needs_an_inbox_that_takes_it)
     assert_received(inbox, 1, "0");
 }
 
+static void start_redrive(struct rig *r, uint64_t target_queue_id)
+{
+    Flotilla__QueueScan scan =
+        SCAN(REDRIVE, .target_queue_id = target_queue_id, .selector = (char *)"", .dead_queue = (char *)"");
+    rig_send(r, 0, &FRAME(SCAN, scan, &scan), NULL);
+}
+
+TEST(test_redrive_waits_until_the_leader_knows_its_target)
+{
+    struct world *w = *state;
+    attach_and_reject(w, "topic=t", 1);
+    struct rig *r = world_rig(w, "q.dead");
+    start_redrive(r, world_queue_id(w, "q.dead") + 1);
+    world_run(w, 100);
+
+    world_create_queue(w, "other", "topic=t;order=key");
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
+}
+
+TEST(test_redrive_waits_for_the_current_settings_of_its_target)
+{
+    struct world *w = *state;
+    attach_and_reject(w, "topic=t", 1);
+    world_create_queue(w, "other", "topic=t");
+    struct rig *r = world_rig(w, "q.dead");
+    r->metadata_is_stale = true;
+    start_redrive(r, world_queue_id(w, "other"));
+    world_run(w, 100);
+
+    world_alter_queue(w, "other", "key-affinity=sticky");
+    r->metadata_is_stale = false;
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
+}
+
 TEST(test_redrive_reopens_or_returns_each_message_once_whatever_fails)
 {
     enum { COUNT = 12, SEEDS = 20 };
