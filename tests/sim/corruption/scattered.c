@@ -578,13 +578,15 @@ static bool has_rewritten(const struct sim_node *n, const struct damage *d)
 }
 
 /* A stopped replica copies the rest of its log if another one has deleted or compacted the entries that it
- * needs. It can find the hole and truncate within one step, so the check starts from the damage. */
+ * needs, or if it has continued in a misdirected copy that lacks its last entry. It can find the hole and
+ * truncate within one step, so the check starts from the damage. */
 static void excuse_truncations(const struct scattered *s)
 {
     EACH_DAMAGE (d, &s->damages) {
         const struct raft_group *g = cluster_replica_on(d->node, d->raft_group_id);
         if (g != NULL && raft_group_role(g) != RAFT_GROUP_FAILED && !probe_awaits_patch(g))
             continue;
+        d->node->was_corrupted |= is_ambiguous(s, d->node, d->raft_group_id, d->run.segment_index);
         CLUSTER_FOR_EACH_NODE (n, &s->run->cluster)
             d->node->was_corrupted |= n != d->node && has_rewritten(n, d);
     }
