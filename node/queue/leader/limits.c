@@ -42,6 +42,7 @@ struct limits {
     /* The offsets of the counted records that track() has kept, and some that were removed before. */
     struct offset_set counted;
     struct offset_run untracked; /* It contains the counted records that `counted` lacks. */
+    struct offset_set omitted;   /* The offsets that the count has passed while no replica could read them. */
     uint32_t settings_hash;      /* Of those that the count depends on; 0 at first. */
     bool is_stored_stale;
     struct batch_header *tied_header; /* During limits_propose_move: receives the header with its offset. */
@@ -55,6 +56,7 @@ struct limits *limits_create(void)
 void limits_destroy(struct limits *limits)
 {
     offset_set_clear(&limits->counted);
+    offset_set_clear(&limits->omitted);
     bytes_close(&limits->unstable);
     free(limits);
 }
@@ -152,7 +154,7 @@ void limits_store_count(struct served_queue *q)
     struct backlog_count count = {limits->counted_end, limits->backlog.messages,
                                   max_i64(limits->backlog.bytes, 0), limits->unpassed, 0};
     const int64_t offsets = count.end - max_i64(stored->end, queue_state_lowest_cursor(q->state));
-    if (offsets <= 0 || count.messages < 0 || count.unpassed < 0 ||
+    if (offsets <= 0 || count.messages < 0 || count.unpassed < 0 || limits_count_omits_records(q) ||
         ((size_t)offsets < env_threshold(q->leader->log->env, THRESHOLD_SIDE_RUN, UNSTORED_OFFSETS, 2) &&
          count.bytes - stored->bytes < UNSTORED_BYTES) ||
         !is_resumable(q, &count))
@@ -211,6 +213,7 @@ void limits_recount(struct served_queue *q)
     q->limits->is_stored_stale = true;
     q->limits->backlog = (struct length){0};
     offset_set_clear(&q->limits->counted);
+    offset_set_clear(&q->limits->omitted);
     q->limits->untracked = (struct offset_run){0};
 }
 
@@ -347,9 +350,25 @@ static bool count_listed(struct served_queue *q, int64_t offset)
     return true;
 }
 
+bool limits_count_omits_records(const struct served_queue *q)
+{
+    return q->limits->omitted.runs > 0;
+}
+
+/* Returns true if an omitted record has healed, or has been given up. */
+static bool omitted_records_have_changed(const struct served_queue *q)
+{
+    OFFSET_SET_FOR_EACH (run, &q->limits->omitted, 0, INT64_MAX)
+        if (offset_set_skip(&queue_log_losses(q->leader->log)->unreadable, run.first) < run.end)
+            return true;
+    return false;
+}
+
 bool limits_count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
+    if (omitted_records_have_changed(q))
+        limits_recount(q);
     /* Compaction may remove counted records. One more count per turnover of the backlog corrects that. */
     const struct queue_log *log = q->leader->log;
     if (log->has_holes && !log->has_removals && !log->is_private &&
@@ -364,6 +383,7 @@ bool limits_count_backlog(struct served_queue *q)
     while (limits->counted_end < served_queue_end(q)) {
         const int64_t readable = offset_set_skip(&queue_log_losses(log)->unreadable, limits->counted_end);
         if (readable > limits->counted_end) {
+            offset_set_add(&limits->omitted, limits->counted_end, readable);
             limits->counted_end = readable;
             continue;
         }

@@ -28,6 +28,8 @@ int64_t limits_counted_end(const struct served_queue *q);
 uint64_t limits_counted_ready(const struct served_queue *q);
 /* Returns the messages that it has found in the backlog, including delayed ones. */
 uint64_t limits_counted_backlog(const struct served_queue *q);
+/* Returns true if the count has passed records that no replica could read. It restarts when they heal. */
+bool limits_count_omits_records(const struct served_queue *q);
 /* Continues the count, whatever the settings. Returns true if the whole backlog is counted. */
 bool limits_count_backlog(struct served_queue *q);
 /* Reports that its own level's cursor has passed a record of the queue. */

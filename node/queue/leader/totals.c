@@ -91,7 +91,8 @@ struct message_count totals_backlog(const struct served_queue *q, bool is_counte
         int64_t first = min_i64(limits_counted_end(q), end);
         uint64_t offsets = (uint64_t)queue_log_distance(q->leader->log, first, end);
         uint64_t unread = offsets - count_removed(q, first, end);
-        return (struct message_count){limits_counted_backlog(q) + unread, offsets > 0};
+        return (struct message_count){limits_counted_backlog(q) + unread,
+                                      offsets > 0 || limits_count_omits_records(q)};
     }
     uint64_t offsets = served_queue_backlog(q);
     uint64_t removed = min_u64(offsets, count_removed(q, queue_state_highest_cursor(s), end));

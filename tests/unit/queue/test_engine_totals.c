@@ -134,6 +134,28 @@ TEST(test_filtered_backlog_is_counted_by_a_purge_and_estimated_after_retention)
     rig_stop(r);
 }
 
+TEST(test_count_is_an_estimate_until_unreadable_records_heal)
+{
+    for (int elects = 0; elects < 2; elects++) {
+        struct rig *r = rig_start("topic=t;count-backlog=true");
+        struct lost_offsets losses = {0};
+        offset_set_add(&losses.unreadable, 10, 30);
+        for (unsigned i = 0; i < RIG_REPLICAS; i++)
+            r->replicas[i].log.losses = &losses;
+        rig_publish(r, 1000, MESSAGE(0));
+        assert_true(rig_describe(r)->is_estimate);
+        rig_run(r, 20);
+
+        offset_set_clear(&losses.unreadable);
+        if (elects)
+            rig_elect(r, 1);
+        const Flotilla__QueueStats *stats = rig_describe(r);
+        assert_false(stats->is_estimate);
+        assert_int_equal(stats->ready, 1000);
+        rig_stop(r);
+    }
+}
+
 TEST(test_seek_back_counts_only_the_settled_messages_again)
 {
     struct rig *r = rig_start("topic=t");
