@@ -33,13 +33,16 @@ static struct partition_id id_of(const struct node_call *c, enum acl_operation o
     return partition_id_by_name(&c->session, operation, LOSS_TRIAL_TOPIC, strlen(LOSS_TRIAL_TOPIC), 0);
 }
 
-/* Returns the node with the ready leader, or any replica if there is none. */
+/* Returns the node with the ready leader, or any replica if there is none. A replica may have moved to
+ * another core. */
 static struct sim_node *find_leader(const struct lossy_topic *t)
 {
     for (unsigned i = 0; i < t->replica_count; i++) {
-        const struct raft_group *g = cluster_replica_on(t->replicas[i], t->raft_group_id);
-        if (g != NULL && raft_group_is_ready_leader(g))
-            return t->replicas[i];
+        CLUSTER_FOR_EACH_NODE (n, &t->run->cluster) {
+            const struct raft_group *g = cluster_replica_on(n, t->raft_group_id);
+            if (n->first_core == t->replicas[i]->first_core && g != NULL && raft_group_is_ready_leader(g))
+                return n;
+        }
     }
     return t->replicas[draw(t, t->replica_count)];
 }
