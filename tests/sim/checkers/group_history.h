@@ -43,8 +43,9 @@ void group_history_close(struct group_history *g);
 
 unsigned group_history_begin_tenure(struct group_history *g);
 /* Checks the first offset that a new owner receives. `known_commits` is the value of `commits` at the
- * member's previous poll. The check ignores later commits, because a member that was frozen may process a
- * prefetched record before it learns that it was replaced. So may a member that a restore has removed. */
+ * member's last poll before the assignment. The check ignores later commits, because a member may get its
+ * first record before it learns that it was replaced: after it was frozen, cut off from its coordinator, or
+ * removed by a restore. */
 void group_history_first(struct group_history *g, const char *member, unsigned topic, unsigned partition,
                          int64_t offset, unsigned known_commits);
 /* `member` is the name of the member's host. */

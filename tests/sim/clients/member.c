@@ -12,8 +12,9 @@ enum { LOOP_MS = 8, COMMIT_EVERY_MS = 60, WORK_MS = 60 };
 
 /* The application's view of one partition. */
 struct member_partition {
-    unsigned tenure;  /* Number of this ownership period, or 0 if the partition is not owned. */
-    int64_t expected; /* Next expected offset, or -1 before the first batch. */
+    unsigned tenure;        /* Number of this ownership period, or 0 if the partition is not owned. */
+    int64_t expected;       /* Next expected offset, or -1 before the first batch. */
+    unsigned known_commits; /* The member's, when the ownership began. */
     /* The remaining fields record the state at the time the pending commit was sent. */
     unsigned commit_tenure;
     uint64_t commit_offset_request; /* Identifies the client core's last request for the committed offset. */
@@ -60,7 +61,7 @@ static void take_event(struct sim_member *m, enum flotilla_rebalance event, stru
 {
     if (event == FLOTILLA_REVOKED)
         return; /* The member owns the partition until it has released its batches. */
-    *p = (struct member_partition){.expected = -1};
+    *p = (struct member_partition){.expected = -1, .known_commits = m->known_commits};
     if (event == FLOTILLA_ASSIGNED)
         p->tenure = group_history_begin_tenure(m->group);
 }
@@ -138,7 +139,7 @@ static void check_sequence(struct sim_member *m, const struct flotilla_batch *ba
                      m->name, topic, partition);
     if (p->expected < 0)
         group_history_first(m->group, m->name, (unsigned)topic, partition, batch->first_offset,
-                            m->known_commits);
+                            p->known_commits);
     else if (!history_is_same_position(m->group->history, (unsigned)topic, partition, batch->first_offset,
                                        p->expected))
         history_fail(m->group->history,
