@@ -38,7 +38,9 @@ static unsigned count(const struct trial *t, const struct sim_node *n, unsigned 
     unsigned found = 0;
     for (size_t i = 0; i < log->count; i++) {
         const cluster_event *e = log->entries[i].event;
-        found += e->type == type && e->end_ms >= t->since_ms && (e->node == t->victim->id) == of_victim;
+        /* A node that reports its own start does that late, so the event may belong to the earlier faults. */
+        const int64_t time_ms = type == EVENT_TYPE(NODE_RETURNED) ? e->time_ms : e->end_ms;
+        found += e->type == type && time_ms >= t->since_ms && (e->node == t->victim->id) == of_victim;
     }
     return found;
 }
