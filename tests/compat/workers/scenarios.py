@@ -175,7 +175,9 @@ def exception_is_retried_and_reaches_the_dead_letter(case):
     worker = case.worker(queue)
     has(case.dead_error(queue), r"^\w*Error: card declined\n(?s:.*)driver\.")
     same([(job["attempt"], job["attempts_left"]) for job in worker.started(3)], [(1, 2), (2, 1), (3, 0)])
-    wait_until(lambda: "card declined" in case.cluster.flotilla("trace", "declined-1"), lambda: "the trace lacks the error")
+    # A trace covers all queues. It is incomplete, and fails, while the new queue of a parallel scenario has no leader.
+    wait_until(lambda: "card declined" in case.cluster.flotilla("trace", "declined-1"), lambda: "the trace lacks the error",
+               ignore=subprocess.CalledProcessError)
 
 
 @scenario(fast=True)
