@@ -234,8 +234,10 @@ const char *flotilla_version(void);
  *                                                   The assignment strategy. The oldest member's choice applies.
  *     session.timeout.ms    10000     500..3600000  A member without a heartbeat for this long loses its
  *                                                   partitions and stops reading them.
- *     grace.ms              1000      0..3600000    Replaces session.timeout.ms after a dynamic member's connection
- *                                                   breaks. 0 selects the node's default.
+ *     grace.ms              1000      0..3600000    A dynamic member that has lost its connection to the
+ *                                                   coordinator for this long may lose its partitions, and pauses
+ *                                                   until it has joined again. With 0, it pauses at once, and the
+ *                                                   coordinator waits for the node's default.
  *     revocation.timeout.ms 60000     100..3600000  Time limit for releasing a revoked partition's batches.
  *     max.poll.interval.ms  300000    100..86400000 A member that neither polls nor takes a new record for this
  *                                                   long leaves the group. It joins again on the next poll. */
@@ -588,10 +590,10 @@ struct flotilla_record {
  * valid until the next call, and so is its array of headers. The bytes of all keys and values are valid until
  * the batch is released.
  *
- * For a group member, it returns NULL early if the partition is revoked or lost, or if the next poll must
- * report the revocation of another one. Release the batch then, and poll: the partition delivers nothing
- * before the release. The unread records arrive again, or go to the next owner. Only a loss ends a batch
- * early after a later one of its partition has been started. */
+ * For a group member, it returns NULL early if the partition is revoked or lost, if grace.ms has passed, or
+ * if the next poll must report the revocation of another one. Release the batch then, and poll: the partition
+ * delivers nothing before the release. The unread records arrive again, or go to the next owner. Only a loss
+ * ends a batch early after a later one of its partition has been started. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
 /* Calls `cb` for the records after the one that flotilla_batch_next has returned last, until it returns 0.
  * Changes nothing: they are not marked as processed, and flotilla_batch_next returns them later. */

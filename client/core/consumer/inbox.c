@@ -139,7 +139,8 @@ static void ready_update(struct inbox *inbox, struct inbox_partition *p)
 {
     /* A revoked partition keeps its unfinished batches only to limit the offset to commit. */
     bool has_next = TAILQ_EMPTY(&p->unfinished) ? !TAILQ_EMPTY(&p->queued) : !p->is_draining;
-    bool ready = has_next && !p->paused && !p->is_blocked && !p->is_withheld && p->cut_batches == 0;
+    bool is_stopped = p->paused || p->is_blocked || p->is_withheld || (inbox->is_suspended && p->index >= 0);
+    bool ready = has_next && !is_stopped && p->cut_batches == 0;
 
     if (ready == p->is_ready)
         return;
@@ -214,6 +215,16 @@ void inbox_partition_disown(struct inbox *inbox, struct inbox_partition *p)
     pthread_mutex_lock(&inbox->lock);
     p->owned_generation = p->generation;
     inbox->interrupts++;
+    pthread_mutex_unlock(&inbox->lock);
+}
+
+void inbox_suspend(struct inbox *inbox, bool is_suspended)
+{
+    pthread_mutex_lock(&inbox->lock);
+    inbox->is_suspended = is_suspended;
+    inbox->interrupts++;
+    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link))
+        ready_update(inbox, p);
     pthread_mutex_unlock(&inbox->lock);
 }
 
@@ -438,6 +449,8 @@ static bool must_cut(const struct flotilla_batch *batch)
     /* No offset describes unread records before processed ones, so the next owner would repeat the latter. */
     if (batch->generation == p->generation && batch->number < p->last_started)
         return false;
+    if (batch->inbox->is_suspended && !batch->is_committed)
+        return true;
     /* Only a poll handles the event, so even the batch of another partition would delay the move. */
     return p->is_draining || has_queued_revocation(batch->inbox);
 }

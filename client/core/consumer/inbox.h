@@ -42,7 +42,7 @@ struct flotilla_batch {
     int64_t next_offset;
     int64_t high_watermark;
     int32_t leader_epoch;
-    atomic_llong finished; /* The offset after the last processed record. */
+    atomic_llong finished;    /* The offset after the last processed record. */
     uint64_t interrupts_seen; /* inbox->interrupts at the last check, or 0 before the first. */
     bool is_cut;              /* Protected by the inbox's lock. */
 
@@ -75,6 +75,9 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
 /* [io] Marks all records before `offset` as processed. It is used for a partition without a committed offset,
  * so the next commit stores the offset at which reading started. */
 void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
+/* [io] Stops or resumes the delivery of all partitions. The batches that the application holds are cut, as by
+ * a revocation. The errors of a whole topic or group still arrive. */
+void inbox_suspend(struct inbox *inbox, bool is_suspended);
 /* [io] Sets the pointer that the callbacks below receive for this partition. */
 void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, void *owner);
 /* [io] Sets the prefetch window in bytes. The core is woken whenever a quarter of it has been released. */

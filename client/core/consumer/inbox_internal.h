@@ -28,7 +28,7 @@ struct inbox_partition {
     uint64_t batches_pushed;
     uint64_t last_started; /* The highest number of a batch that the application has begun to read. */
     unsigned cut_batches;  /* Number of cut batches in handed_out. Later batches must not overtake them. */
-    int status;      /* The status of the last batch or event given to the application. */
+    int status;            /* The status of the last batch or event given to the application. */
     bool is_blocked; /* The first unfinished batch is corrupt, and the application has received the error. */
     size_t held_bytes;
     size_t released_bytes; /* Bytes released since the last inbox_collect. */
@@ -57,7 +57,7 @@ struct inbox {
     struct inbox_hooks hooks;
     atomic_ullong interrupts; /* Counts, from 1, the changes that may cut a batch. Written with the lock. */
     atomic_bool was_polled;   /* The application was active since the last inbox_was_polled. */
-    pthread_mutex_t lock; /* Protects all fields below. */
+    pthread_mutex_t lock;     /* Protects all fields below. */
     pthread_cond_t changed;
     struct inbox_partition_list partitions;
     TAILQ_HEAD(, inbox_partition) ready; /* Partitions with batches, served round-robin. */
@@ -69,7 +69,8 @@ struct inbox {
     unsigned finish_waiters;
     unsigned batches_out; /* Number of batches of records that the application holds. */
     enum inbox_loss loss;
-    bool wake_on_poll;    /* The next poll must wake the core. */
+    bool is_suspended; /* See inbox_suspend. */
+    bool wake_on_poll; /* The next poll must wake the core. */
 };
 
 /* Returns NULL if the partition is not known. The caller holds the lock. */

@@ -1,5 +1,5 @@
 /* Implements the group membership protocol: join, heartbeat and leave. After a lost connection or a
- * coordinator change, the member rejoins without interrupting the partitions that it owns. */
+ * coordinator change, the member rejoins. Its partitions are interrupted only if that outlasts grace.ms. */
 #include "client/core/consumer/member.h"
 #include "proto/util/memory.h"
 
@@ -17,6 +17,13 @@ static struct core *core_of(const struct core_member *m)
 static const struct client_settings *settings_of(const struct core_member *m)
 {
     return &m->consumer->settings;
+}
+
+static void member_enter(struct core_member *m, enum core_member_state state)
+{
+    if (state == MEMBER_SUSPENDED || m->state == MEMBER_SUSPENDED)
+        inbox_suspend(m->consumer->inbox, state == MEMBER_SUSPENDED);
+    m->state = state;
 }
 
 /* ---- starting and ending a membership ---- */
@@ -39,7 +46,7 @@ void core_member_begin(struct core_member *m)
         member_choose_id(m);
         m->has_lost = false;
     }
-    m->state = MEMBER_JOINING;
+    member_enter(m, MEMBER_JOINING);
     m->epoch = 0;
     m->target_count = 0; /* Discards the assignment of the previous membership. */
     m->targets_changed = m->is_stable = false;
@@ -53,8 +60,10 @@ void core_member_detach(struct core_member *m)
     core_request_abandon(&m->join);
     core_request_abandon(&m->heartbeat);
     m->endpoint = NULL;
-    if (m->state == MEMBER_IN)
-        m->state = MEMBER_JOINING;
+    if (m->state != MEMBER_IN)
+        return;
+    member_enter(m, MEMBER_JOINING);
+    m->detached_ns = core_of(m)->now;
 }
 
 static void member_lose(struct core_member *m, const char *why)
@@ -85,7 +94,7 @@ static void member_fail(struct core_member *m, int status, const char *why)
     struct error error;
 
     member_lose(m, why);
-    m->state = MEMBER_OUT;
+    member_enter(m, MEMBER_OUT);
     core_timer_clear(&core_of(m)->timers, &m->timer);
     (void)error_set(&error, status, "group %s: %s", settings_of(m)->group, why);
     core_consumer_push_group_error(m->consumer, status, error.message);
@@ -152,7 +161,7 @@ static void member_finish_leave(struct core_member *m)
     if (!core_member_owns_nothing(m))
         member_lose(m, "the application did not finish in time");
     core_member_detach(m);
-    m->state = MEMBER_OUT;
+    member_enter(m, MEMBER_OUT);
     m->epoch = 0;
     core_timer_clear(&core_of(m)->timers, &m->timer);
     if (!was_known || m->leave.keeps_assignment) {
@@ -173,7 +182,7 @@ void core_consumer_leave(struct core_consumer *consumer, const struct core_leave
 
     if (m == NULL || m->state == MEMBER_OUT || m->state == MEMBER_POLL_EXPIRED) {
         if (m != NULL)
-            m->state = MEMBER_OUT;
+            member_enter(m, MEMBER_OUT);
         leave->cb(leave->data, 0, "");
         return;
     }
@@ -198,7 +207,7 @@ static void member_on_poll_timeout(struct core_member *m)
              "the application neither polled nor took a record for max.poll.interval.ms=%lld",
              (long long)settings_of(m)->max_poll_interval_ms);
     member_lose(m, why);
-    m->state = MEMBER_POLL_EXPIRED;
+    member_enter(m, MEMBER_POLL_EXPIRED);
     if (was_known)
         member_send_leave(m, &leave);
     inbox_wake_on_poll(m->consumer->inbox);
@@ -356,7 +365,7 @@ static void on_join(struct core *core, struct core_request *request, int status,
     bool is_new = m->epoch == 0;
     if (is_new)
         m->epoch = response->member_epoch;
-    m->state = MEMBER_IN;
+    member_enter(m, MEMBER_IN);
     m->access_error = 0;
     m->failing_since_ns = 0;
     m->lease_start_ns = m->requested_ns;
@@ -462,6 +471,27 @@ static void member_check_lease(struct core_member *m)
     member_lose(m, why);
 }
 
+/* Returns when the coordinator may remove a member that has lost its connection, or UINT64_MAX if the session
+ * lease alone applies. The member does not know the node's default, so grace.ms=0 suspends it at once. */
+static uint64_t member_grace_deadline(const struct core_member *m)
+{
+    if (m->state != MEMBER_JOINING || m->epoch == 0 || settings_of(m)->instance_id[0] != '\0')
+        return UINT64_MAX;
+    return m->detached_ns + (uint64_t)settings_of(m)->grace_ms * CORE_MS;
+}
+
+/* The member cannot tell a coordinator that has failed from one that has moved its partitions, so it neither
+ * delivers their records nor gives them up. */
+static void member_check_grace(struct core_member *m)
+{
+    if (core_of(m)->now < member_grace_deadline(m))
+        return;
+    core_log(core_of(m), FLOTILLA_LOG_WARNING,
+             "msg=\"reading is suspended until the coordinator responds\" group=%s member=%s grace_ms=%lld",
+             settings_of(m)->group, m->id, (long long)settings_of(m)->grace_ms);
+    member_enter(m, MEMBER_SUSPENDED);
+}
+
 /* Detaches the member if its connection was lost or the coordinator has moved. The member then rejoins with
  * the same id. */
 static void member_check_coordinator(struct core_member *m)
@@ -507,6 +537,7 @@ static uint64_t member_next_deadline_ns(const struct core_member *m)
         return UINT64_MAX;
     if (m->epoch > 0)
         earlier(&next, m->lease_start_ns + (uint64_t)settings_of(m)->session_timeout_ms * CORE_MS);
+    earlier(&next, member_grace_deadline(m));
     if (m->is_leaving)
         earlier(&next, m->leave_deadline_ns);
     if (m->retry_ns > now)
@@ -532,7 +563,8 @@ static void member_run(struct core *core, struct core_work *work)
         return;
     }
     member_check_coordinator(m);
-    if (m->state == MEMBER_JOINING)
+    member_check_grace(m);
+    if (m->state == MEMBER_JOINING || m->state == MEMBER_SUSPENDED)
         member_join(m);
     if (m->state == MEMBER_IN)
         member_send_heartbeat(m);

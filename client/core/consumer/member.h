@@ -13,6 +13,7 @@
 enum core_member_state {
     MEMBER_OUT,          /* The member has not joined, has left, or was rejected permanently. */
     MEMBER_JOINING,      /* JOIN_GROUP is due or in flight. Owned partitions continue to be read. */
+    MEMBER_SUSPENDED,    /* Like MEMBER_JOINING, but grace.ms has passed, so no records are delivered. */
     MEMBER_IN,           /* The member has joined through `endpoint`. */
     MEMBER_POLL_EXPIRED, /* The member left because the application stopped polling. The next poll rejoins. */
 };
@@ -50,7 +51,8 @@ struct core_member {
     uint64_t requested_ns; /* When the last join or heartbeat was sent. */
     /* When the last successful join or heartbeat was sent. The session lease starts then. */
     uint64_t lease_start_ns;
-    uint64_t polled_ns; /* When the application was last seen polling. */
+    uint64_t detached_ns; /* When the member last left MEMBER_IN to join again. */
+    uint64_t polled_ns;   /* When the application was last seen polling. */
 
     struct core_member_target *targets; /* The coordinator's latest assignment. */
     size_t target_count;

@@ -4,6 +4,7 @@
 #include "tests/runner/c_test.h"
 // clang-format on
 #include "tests/unit/client/helper_consumer.h"
+#include <poll.h>
 
 enum { PARTITIONS = 4 };
 
@@ -548,6 +549,73 @@ TEST(test_member_loses_partitions_after_session_timeout_without_coordinator)
     run(c, 500);
     assert_int_equal(member(c)->joins, 2);
     consumer_stop(c);
+}
+
+/* Holds a batch of partition 0 with nine unread records, while the coordinator's node is unreachable. */
+static struct flotilla_batch *hold_without_coordinator(struct consumer *c, unsigned ms)
+{
+    consumer_append(c, 0, 10);
+    run(c, 20);
+    struct flotilla_batch *held = assign_and_hold(c, 0x3);
+    assert_non_null(flotilla_batch_next(held));
+    c->next[0] = 1;
+    network_kill(&c->n, 1);
+    run(c, ms);
+    consumer_append(c, 1, 5);
+    run(c, 100);
+    return held;
+}
+
+/* The coordinator may have given the partitions to another member, long before the session expires. */
+TEST(test_disconnected_member_pauses_after_grace_period_until_it_rejoins)
+{
+    struct consumer *c = join(default_options, true);
+    struct flotilla_batch *held = hold_without_coordinator(c, 1100);
+
+    assert_null(flotilla_batch_next(held));
+    flotilla_batch_release(held);
+    run(c, 100);
+    assert_int_equal(c->count, 0);
+    assert_int_equal(poll(&(struct pollfd){.fd = inbox_fd(c->n.inbox), .events = POLLIN}, 1, 0), 0);
+    network_revive_all(&c->n);
+    run(c, 1200);
+    assert_int_equal(c->count, 14);
+    assert_int_equal(c->events[FLOTILLA_REVOKED] + c->events[FLOTILLA_LOST], 0);
+    consumer_stop(c);
+}
+
+TEST(test_paused_member_reads_again_after_its_session_has_expired)
+{
+    struct consumer *c = join(default_options, true);
+
+    flotilla_batch_release(hold_without_coordinator(c, 3500));
+    assert_int_equal(c->events[FLOTILLA_LOST], 1);
+    assert_int_equal(c->count, 0);
+    c->next[0] = 0; /* The first record was not committed. */
+    network_revive_all(&c->n);
+    run(c, 2000);
+    assign(c, 0x3);
+    run(c, 100);
+    assert_int_equal(c->count, 15);
+    consumer_stop(c);
+}
+
+static void assert_reads_without_coordinator(const char *const *options, unsigned ms)
+{
+    struct consumer *c = join(options, true);
+    struct flotilla_batch *held = hold_without_coordinator(c, ms);
+
+    assert_int_equal(c->count, 5);
+    assert_non_null(flotilla_batch_next(held));
+    flotilla_batch_release(held);
+    consumer_stop(c);
+}
+
+TEST(test_disconnected_member_reads_while_the_coordinator_keeps_its_partitions)
+{
+    assert_reads_without_coordinator(default_options, 800);
+    assert_reads_without_coordinator((const char *const[]){"group", "g1", "group.instance.id", "a", NULL},
+                                     5000);
 }
 
 /* Such an assignment follows an abandoned join, and the member has no lease for it. */
