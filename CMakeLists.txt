@@ -40,6 +40,11 @@ add_compile_options(-Wall -Wextra -Wconversion -Wshadow -Wformat-security
 if(NOT CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   add_compile_options(-fsigned-char -ffp-contract=off)
 endif()
+# From GCC 15 on, {0} clears only the first member of a union. protobuf-c initializes a oneof in that way, and its parser
+# follows the pointer of any other member.
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
+  add_compile_options($<$<COMPILE_LANGUAGE:C>:-fzero-init-padding-bits=unions>)
+endif()
 # Line tables (-g1) are enough for stack traces and profiles. Full debug information makes the build 20 % slower.
 set(CMAKE_C_FLAGS_RELEASE "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
