@@ -388,6 +388,18 @@ static void log_waiting(const struct patch_fetch *f, const struct log_hole *need
         needed->first_offset, f->tally.silent);
 }
 
+/* Patches of other sizes than the original batches may have filled a hole of unknown length. A placeholder
+ * would then move the entries after it to other indexes. Returns true if the log agrees, and `f` may have
+ * been freed. */
+static bool end_without_loss(struct patch_fetch *f, const struct log_hole *needed)
+{
+    const struct tally *t = &f->tally;
+    const bool peer_knows_more = t->next_index != LOG_HOLE_UNKNOWN && t->next_offset <= needed->end_offset;
+    return needed->end_index == LOG_HOLE_UNKNOWN && !is_tail(needed) &&
+           needed->first_offset == needed->end_offset && !peer_knows_more &&
+           offer(f, &(struct log_patch_offer){.source = log_cleaning(f->group->log), .is_last = true});
+}
+
 /* Gives up the entries before the hole's island, if there is one. A peer that has a part of the island, or
  * what follows it, reveals its index. Returns like give_up. */
 static bool give_up_first_run(struct patch_fetch *f, const struct log_hole *needed)
@@ -397,7 +409,7 @@ static bool give_up_first_run(struct patch_fetch *f, const struct log_hole *need
     struct log_hole run = log_hole_first_run(*needed);
     struct tally *t = &f->tally;
     if (island->position == 0)
-        return give_up(f, needed);
+        return end_without_loss(f, needed) || give_up(f, needed);
 
     uint64_t island_index = 0;
     if (t->next_index != LOG_HOLE_UNKNOWN && t->next_offset > island->offset &&

@@ -81,7 +81,9 @@ struct log_patch_offer {
     const void *batches;
     size_t size;
     struct log_cleaning source; /* The progress of compaction in the log that they come from. */
-    bool is_last;               /* They end a hole whose last index is unknown, or reach its island. */
+    /* They end a hole whose last index is unknown, or reach its island. With a `size` of 0, the log decides
+     * whether the earlier batches can have done so. */
+    bool is_last;
     bool meets_island; /* The island is known to have the next index, wherever it lies in the file. */
 };
 /* Copies the batches, and returns:

@@ -602,6 +602,22 @@ static bool take_batch(struct log_patch *p, const unsigned char *batch, const st
            (p->span.proof_term == 0 || p->at.term <= p->span.proof_term);
 }
 
+/* The bytes between original batches and a later position were further entries. */
+static bool leaves_entries_before(const struct log_patch *p, uint64_t position)
+{
+    return p->is_original && p->at.position + BATCH_HEADER_SIZE <= position;
+}
+
+/* Returns true if the batches so far may be all that a hole of unknown length had, although they do not end
+ * at its position. */
+static bool may_have_filled(const struct log_patch *p)
+{
+    const struct log_position *to = &p->span.to;
+
+    return p->batches.size > 0 && p->at.offset == to->offset && p->at.index >= hole_of(p)->least_end_index &&
+           !leaves_entries_before(p, to->position);
+}
+
 static bool take_batches(struct log_patch *p, const struct log_patch_offer *offer)
 {
     const unsigned char *batches = offer->batches;
@@ -620,11 +636,11 @@ static bool take_batches(struct log_patch *p, const struct log_patch_offer *offe
         reach_island(p, false);
         limit_span(p);
     }
-    /* The bytes between original batches and the island were further entries, unless it is a shifted copy. */
-    if (size > 0 || !p->is_original || offer->meets_island ||
-        p->at.position + BATCH_HEADER_SIZE > p->span.island.position)
+    /* An island that is known to have the next index may be a shifted copy. */
+    if (size > 0 || offer->meets_island || !leaves_entries_before(p, p->span.island.position))
         reach_island(p, offer->is_last);
-    p->is_complete |= offer->is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0;
+    p->is_complete |= offer->is_last && to->index == LOG_HOLE_UNKNOWN && p->span.island.position == 0 &&
+                      (size > 0 || may_have_filled(p));
     if (size == 0 && !p->is_complete)
         return false;
 

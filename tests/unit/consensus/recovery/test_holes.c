@@ -551,6 +551,32 @@ static void no_replica_has_the_offset_of_a_segment(void)
     assert_in_range(cluster->hole.end_offset, first_end.offset + 1, first_end.offset + PAGE / PAYLOAD + 1);
 }
 
+/* The first replica has the only copy of its segment's last entry, behind a hole that is smaller than its
+ * patch, as after a compaction. Zeros end the file, so neither the index nor the position of that entry shows
+ * that the patch has reached it. */
+static void the_patch_ends_at_an_entry_without_an_index(void)
+{
+    char path[FORMAT_PATH_MAX];
+    write_and_trim(0);
+    note_starts(0, 2);
+    simulated_kill_all(&simulated);
+
+    const uint64_t size = starts[0][1].position - starts[0][0].position, last = first_end.position - size;
+    struct sim_host *host = simulated.hosts[0];
+    path_of(0, ".log", path);
+    assert_int_equal(sim_disk_overwrite(host, path, last - 3 * size, 2 * size, NULL, 0), 0);
+    assert_int_equal(sim_disk_overwrite(host, path, last - size, size, path, last), 0);
+    assert_int_equal(sim_disk_overwrite(host, path, last, size, NULL, 0), 0);
+    damage(0, last - 3 * size); /* This also removes the index. */
+    for (unsigned i = 1; i < NODES; i++)
+        damage(i, last + size / 2);
+
+    simulated_start_all(&simulated);
+    sim_run_for(simulated.sim, 10000ull * MS);
+    assert_whole(MANY);
+    assert_false(log_next_hole(log_of(0), 0, &(struct log_hole){0}));
+}
+
 /* The first replica loses its first segment, and the index that has the term of that segment's last entry. */
 static void lose_the_term_before_the_second_segment(int64_t others_start_offset)
 {
@@ -794,6 +820,12 @@ TEST(test_hole_before_a_segment_without_an_offset_is_no_tail)
     variant = (struct variant){FLIPPED_BIT, true, true, true};
     run_variant(the_last_copy_follows_a_segment_without_an_offset);
     run_variant(no_replica_has_the_offset_of_a_segment);
+}
+
+TEST(test_patch_that_reaches_the_next_intact_entry_needs_no_placeholder)
+{
+    variant = (struct variant){FLIPPED_BIT, true, true, true};
+    run_variant(the_patch_ends_at_an_entry_without_an_index);
 }
 
 TEST(test_given_up_entries_take_the_term_of_the_next_segment)
