@@ -46,7 +46,8 @@ bool hole_read_control(const struct hole_search *search, uint64_t position, stru
 /* Finds the first intact batch after the invalid one at `span->from`, and sets the other fields of `span`.
  * Without one, `span->to` is the limit. A data batch does not store its index, so that is counted back from a
  * control batch or a known position, or forward over a single batch whose header is still plausible.
- * Short runs of batches for which that fails stay in the hole, and the first is its island. */
+ * Runs of batches for which that fails stay in the hole if they are short or precede a further hole, and the
+ * first is its island. */
 void hole_find_end(const struct hole_search *search, struct hole_span *span);
 
 /* Syncs the batches that were written over a hole, and evicts them from the cache. After a failed sync,

@@ -188,8 +188,7 @@ static void end_at(const struct hole_search *s, struct hole_span *span, const st
     span->to.term = may_begin_term && span->proof_term != span->from.term ? 0 : span->proof_term;
     if (c->first.index == 0) {
         span->to.index = LOG_HOLE_UNKNOWN;
-        bool precedes_hole = s->limit.index != LOG_HOLE_UNKNOWN && !c->reaches_limit;
-        span->followers = c->end.index + precedes_hole;
+        span->followers = c->end.index;
     }
 }
 
@@ -444,6 +443,10 @@ void hole_find_end(const struct hole_search *s, struct hole_span *span)
         best = *c;
         best_first = first;
     }
+    /* Nothing shows how two holes share their indexes. An estimate that left too few to the second one would
+     * make it omit the markers of its transactions, so the chain between them becomes an island. */
+    if (best.first.index == 0 && s->limit.index != LOG_HOLE_UNKNOWN && !best.reaches_limit)
+        best = (struct chain){0};
     if (chain_bytes(&best) > 0)
         end_at(s, span, &best, &best_first);
     span->copy_position = best.copy_position;

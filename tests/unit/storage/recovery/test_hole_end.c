@@ -204,6 +204,28 @@ TEST(test_run_at_the_end_of_a_truncated_segment_is_an_island)
     assert_int_equal(find_end(*state, 20, search).island.position, positions[23].position);
 }
 
+/* As the end of the first hole, it would leave the second one a single index, which holds no marker. */
+TEST(test_long_run_without_an_index_before_a_further_hole_is_an_island)
+{
+    enum { LONG_RUN = 60 };
+    struct hole_search search = {.may_lack_index = true};
+
+    build_segment();
+    erase(20, 23);
+    for (int64_t i = 0; i < LONG_RUN; i++) {
+        const size_t size = positions[ENTRIES + 1].position - positions[ENTRIES].position;
+        unsigned char *batch = bytes_extend(&segment, size);
+        memcpy(batch, entry_at(ENTRIES), size);
+        batch_stamp(batch, positions[ENTRIES + 1].offset + i, TERM);
+    }
+    search.limit = (struct log_position){segment.size, 200, 300, TERM, -1, 0};
+    const struct hole_span span = find_end(*state, 20, search);
+    assert_int_equal(span.to.index, 200);
+    assert_int_equal(span.island.position, positions[23].position);
+    assert_int_equal(span.island.least_index, 21);
+    assert_true(span.island.is_confirmed);
+}
+
 /* The entry before the control batch ends at the same offset. */
 TEST(test_snapshot_at_a_corrupt_control_batch_gives_no_index)
 {
