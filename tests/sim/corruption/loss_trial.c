@@ -355,6 +355,10 @@ static void accept_loss(struct loss_trial *t, const Flotilla__KnownLoss *loss)
     if (status >= 300)
         return;
     set_fate(t, first, end, LOSSY_ACCEPTED);
+    /* A replica that has not applied the entries cannot take a peer's gap as a patch. It truncates its log.
+     */
+    EACH_DAMAGE (d, &t->damages)
+        d->node->was_corrupted |= t->topic.replica_count > 1;
     if (draw(t, 4) == 0) {
         FOR_STEPS (t->run, draw(t, 1500))
             continue;
