@@ -328,6 +328,16 @@ static void drop(struct served_queue *q, struct search *s, unsigned level, int64
     }
 }
 
+/* Makes the first parked message of a key stop waiting for its holder, if it follows `offset`. It would hide
+ * that message from first_at_back, and a search that stops at the limit on parked messages never examines it
+ * again. */
+static void demote_later(struct range_set *parked, uint64_t key, int64_t offset)
+{
+    const struct range *first = first_of_key(parked, key);
+    if (key != 0 && first != NULL && first->first > offset && first->state == MESSAGE_LEASED)
+        range_set_put(parked, &(struct range){first->first, first->end, MESSAGE_READY, .key_hash = key});
+}
+
 /* `target` may be NULL, and so may `back`, which is the message's open range. */
 static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const struct holder *target,
                          const struct range *back)
@@ -353,6 +363,7 @@ static enum verdict park(struct quest *u, uint64_t key, int64_t offset, const st
         range.rank = back->rank;
         range.sequence_base = back->sequence_base;
         range.deliveries = back->deliveries;
+        demote_later(parked, key, offset);
     }
     range_set_put(parked, &range);
     return PARKED;

@@ -254,6 +254,25 @@ TEST(test_full_state_still_delivers_the_messages_that_the_open_ones_await)
     rig_stop(r);
 }
 
+/* Offset 2 is parked for the first consumer. Offset 0 then returns to the back, and takes the last place
+ * among the parked messages, so the search stops at offset 1. */
+TEST(test_message_at_the_back_is_delivered_at_the_limit_of_parked_messages)
+{
+    struct rig *r = rig_start("amqp-type=quorum;max-attempts=none");
+    limit_override(leader_of(r)->log->env, LIMIT_PARKED_MESSAGES, 16);
+    consume(r, 1, NULL, KEY_AFFINITY_STICKY, 2);
+    rig_publish(r, 17, MESSAGE(.key = "x"));
+    assert_received(r, 1, "0-1");
+    rig_consume(r, 2, 1);
+    assert_received(r, 2, "");
+
+    rig_settle(r, 1, OUTCOME_RELEASE, 0, 2, 1);
+    assert_received(r, 2, "");
+    rig_credit(r, 1, 1);
+    assert_received(r, 1, "0#2");
+    rig_stop(r);
+}
+
 /* A leader of another version must find the same entries and choose the same consumers. */
 TEST(test_hashes_have_their_stored_values)
 {
