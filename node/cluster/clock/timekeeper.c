@@ -167,11 +167,22 @@ static const struct clock_sample *find_source(const struct clock_ballot *ballot)
     return best;
 }
 
+/* Returns the earliest corrected clock that a majority confirms, or else `saved_ms`. It places the samples of
+ * slow round trips, which would otherwise count as if their responses had taken no time. */
+static int64_t confirmed_estimate(const struct clock_ballot *ballot, int64_t saved_ms)
+{
+    const struct votes corrected = collect(ballot, CORRECTED_CLOCKS, saved_ms);
+    for (unsigned i = 0; i < corrected.count; i++)
+        if (majority_confirms(ballot, CORRECTED_CLOCKS, corrected.bases_ms[i], CLOCK_PRECISION_MS))
+            return max_i64(corrected.bases_ms[i], saved_ms);
+    return saved_ms;
+}
+
 /* Returns the wall time after an outage of all nodes, which began at `saved_ms` or later. If the clocks leave
  * a doubt, the shortest outage that one of them shows is assumed, so that nothing happens early. */
 static int64_t wall_after_outage(const struct clock_ballot *ballot, int64_t saved_ms)
 {
-    const struct votes clocks = collect(ballot, CLOCKS, saved_ms);
+    const struct votes clocks = collect(ballot, CLOCKS, confirmed_estimate(ballot, saved_ms));
     struct votes plausible = {0};
     for (unsigned i = 0; i < clocks.count; i++)
         if (clocks.bases_ms[i] > saved_ms - IMPLAUSIBLE_MS)

@@ -317,6 +317,28 @@ TEST(test_start_with_a_slow_round_trip_ignores_one_wrong_clock)
     }
 }
 
+TEST(test_clock_with_a_known_error_dates_a_late_response_after_an_outage)
+{
+    enum { DELAY_MS = 1000 };
+    struct host *h = &hosts[0];
+    found(3);
+    h->error_ms = -HOUR_MS;
+    run(MINUTE_MS);
+    stop_all(MINUTE_MS, true);
+    FOR_EACH_HOST (each)
+        timekeeper_init(&each->keeper, each->saved, reading_of(each));
+
+    const struct clock_sample late = {report_of(&hosts[1]), h->uptime_ms, h->uptime_ms + DELAY_MS, NULL};
+    for (unsigned i = 0; i < 3; i++) {
+        run(DELAY_MS);
+        const struct clock_ballot ballot = {
+            .voters = 3, .count = 2, .samples = {late, {report_of(h), h->uptime_ms, h->uptime_ms}}};
+        timekeeper_update(&h->keeper, &ballot, reading_of(h));
+    }
+    assert_true(h->keeper.is_set);
+    assert_int_equal(report_of(h).time_ms, true_ms);
+}
+
 TEST(test_paused_machine_rejoins_the_others)
 {
     found(3);
