@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25...4.4) # The container image is built with the tools of Debian 12 (decision 69).
 # The test style/version lists the files that must repeat the version. The packaging scripts read it from the cache.
-set(FLOTILLA_VERSION 1.0.0-rc.2 CACHE INTERNAL "")
+set(FLOTILLA_VERSION 1.0.0 CACHE INTERNAL "")
 string(REPLACE - ~ FLOTILLA_PACKAGE_VERSION ${FLOTILLA_VERSION}) # dpkg and pkg-config sort 1.2.3~rc.1 before 1.2.3
 string(REGEX REPLACE "-.*" "" numeric_version ${FLOTILLA_VERSION})
 project(flotilla VERSION ${numeric_version} LANGUAGES C CXX)

@@ -10,7 +10,7 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 self=$(realpath "$0") tools=$source/build/kubernetes
-image=registry.example.org/flotilla:1.0.0-rc.2 net=203.0.113
+image=registry.example.org/flotilla:1.0.0 net=203.0.113
 hierarchies=(blkio cpu cpuacct cpuset devices freezer memory pids systemd)
 isolate=(unshare --net --mount --pid --uts --ipc --fork --kill-child --mount-proc)
 

@@ -59,7 +59,7 @@ part_zones() {
     local five=(--bootstrap five-nodes:9192 --ca-file five/admin/ca.crt --user admin --password-file five/admin/password --json)
     quietly command flotilla init --dir five --peer-secret --peers 1@five:9292 --san five-nodes --san '*.five-nodes.default.svc.cluster.local'
     kubectl create secret generic five-node --from-file=five/node
-    quietly helm install five docker/chart --wait --set image=registry.example.org/flotilla:1.0.0-rc.2,replicas=5,founders=5
+    quietly helm install five docker/chart --wait --set image=registry.example.org/flotilla:1.0.0,replicas=5,founders=5
     command flotilla topic create wide --partitions 12 "${five[@]}" >/dev/null
     for command in 'cluster status' 'topic describe wide' 'topic describe __consumer_offsets'; do command flotilla $command "${five[@]}"; done |
         python3 -c 'import json, sys
