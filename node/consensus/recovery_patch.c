@@ -59,6 +59,11 @@ struct snapshot_position patch_snapshot_position(const struct raft_group *g)
     return position;
 }
 
+static bool is_fetched(const struct raft_group *g, const struct log_hole *hole)
+{
+    return g->fetched.from_index != 0 && hole->first_index >= g->fetched.from_index;
+}
+
 uint64_t patch_blocking_index(const struct raft_group *g)
 {
     struct log_hole hole;
@@ -67,8 +72,7 @@ uint64_t patch_blocking_index(const struct raft_group *g)
     uint64_t index = log_is_blocked(g->log) ? log_last_index(g->log) : patch_snapshot_position(g).index;
     if (!log_next_hole(g->log, index + 1, &hole))
         return 0;
-    bool is_fetched = g->fetched.from_index != 0 && hole.first_index >= g->fetched.from_index;
-    return log_is_blocked(g->log) || !is_fetched ? hole.first_index : 0;
+    return log_is_blocked(g->log) || !is_fetched(g, &hole) ? hole.first_index : 0;
 }
 
 void patch_stop_replica(struct raft_group *g, const struct log_recovery *recovery)
@@ -558,14 +562,24 @@ static void ask_next_member(struct patch_fetch *f)
     adopt_or_conclude(f);
 }
 
+/* Returns true if the hole may be filled with compacted entries up to `index`. A start cannot load such an
+ * entry after the snapshot, and would take it and all later ones for the committed entries of a catch-up. A
+ * running replica hastens its snapshot, so that a later attempt succeeds. */
+static bool may_be_compacted(struct raft_group *g, const struct log_hole *needed, uint64_t index)
+{
+    if (is_fetched(g, needed) && !is_blocking(g, needed))
+        return true;
+    return raft_group_is_running(g) ? raft_group_secure_snapshot(g, index)
+                                    : index <= patch_snapshot_position(g).index;
+}
+
 /* Returns the size of the leading batches that are certainly this log's: by the Log Matching Property, those
- * up to an entry of the proof term, or else the committed ones. libraft could not load a compacted entry
- * after the snapshot, so such an entry ends them, and sets `is_compacted`. */
-static size_t usable_size(const struct raft_group *g, const struct log_hole *needed,
+ * up to an entry of the proof term, or else the committed ones. A compacted entry that the log cannot take
+ * ends them, and sets `is_compacted`. */
+static size_t usable_size(struct raft_group *g, const struct log_hole *needed,
                           const Flotilla__CatchupResponse *response, const struct slice *payload,
                           bool *is_compacted)
 {
-    const uint64_t snapshot_index = patch_snapshot_position(g).index;
     uint64_t index = response->first_index;
     struct batch_header header;
     struct batch_gap gap;
@@ -577,7 +591,7 @@ static size_t usable_size(const struct raft_group *g, const struct log_hole *nee
         index = is_gap ? min_u64(gap.end_index, needed->end_index) : index + 1;
         *is_compacted = is_inside &&
                         (is_gap || (!batch_is_control(&header) && batch_is_rewritten(&header))) &&
-                        index > snapshot_index + 1 && is_blocking(g, needed);
+                        !may_be_compacted(g, needed, index - 1);
         if (*is_compacted)
             break;
         at += header.size;

@@ -1,9 +1,11 @@
 /* Replicas whose logs are compacted restart, catch up and are repaired. Each entry has one record, so a
  * thinned batch is empty. These tests use simulated disks. */
 #include "node/consensus/libraft_instance.h"
+#include "node/storage/format.h"
 #include "node/storage/log/log_rewrite.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "tests/runner/c_test.h"
@@ -325,6 +327,64 @@ TEST(test_corrupt_compacted_replica_is_repaired_from_differently_compacted_one)
     assert_libraft_has_only_originals(behind);
     simulated_await_repair(&simulated, behind);
     assert_recovers(behind);
+}
+
+static bool has_complete_snapshot(void *group)
+{
+    return raft_group_secure_snapshot(group, raft_group_applied_index(group));
+}
+
+static bool is_patched(void *data)
+{
+    struct log_hole hole;
+    (void)data;
+    return node_is_open(&cluster->nodes[behind]) && !log_next_hole(group(behind)->log, 0, &hole);
+}
+
+/* Zeroes a running node's only segment from `position` on, except for its last `kept` bytes. */
+static void zero_segment(unsigned node, uint64_t position, uint64_t kept)
+{
+    char directory[300], path[FORMAT_PATH_MAX];
+    struct env_file *file;
+    const uint64_t size = log_size_bytes(group(node)->log) - kept - position;
+    snprintf(directory, sizeof directory, "%s/g0", cluster->nodes[node].dir);
+    format_segment_path(path, directory, 1, ".log");
+    assert_int_equal(sim_disk_overwrite(simulated.hosts[node], path, position, size, NULL, 0), 0);
+    assert_int_equal(env_file_open(cluster->nodes[node].env, path, ENV_READ, &file), 0);
+    env_file_drop_cache(file, 0, ENV_TO_THE_END);
+    env_file_close(cluster->nodes[node].env, file);
+}
+
+/* A restart would take a gap after the snapshot, and all later entries, for the committed ones of a catch-up.
+ */
+TEST(test_running_replica_takes_a_gap_as_patch_only_after_its_snapshot_covers_it)
+{
+    simulated_propose(&simulated, 10, PAYLOAD);
+    simulated_settle(&simulated);
+    assert_true(simulated_run_until(&simulated, 5000, has_complete_snapshot, group(behind)));
+    simulated_propose(&simulated, 10, 1000);
+    simulated_settle(&simulated);
+    restart(behind); /* Recovery moves the entries from the WAL to the segment. */
+    simulated_settle(&simulated);
+    for (unsigned node = 0; node < NODES; node++) {
+        if (node == behind)
+            continue;
+        assert_true(simulated_run_until(&simulated, 5000, has_complete_snapshot, group(node)));
+        log_seal_below(group(node)->log, INT64_MAX);
+        compact(node, 0, 0);
+    }
+    const uint64_t last = log_last_index(group(behind)->log);
+    assert_in_range(raft_group_snapshot_index(group(behind)), 1, last - 6);
+
+    zero_segment(behind, 30000, 3000);
+    assert_int_equal(simulated_scrub(&simulated, behind), 1);
+    assert_true(simulated_run_until(&simulated, 5000, is_patched, NULL));
+
+    simulated_kill_all(&simulated);
+    restart(behind);
+    assert_int_equal(span_at(behind, last - 5).kind, LOG_GAP);
+    assert_int_equal(libraft_last_index(group(behind)->libraft), last);
+    assert_false(simulated_is_corrupt(&simulated, behind));
 }
 
 TEST_WITH(test_only_replica_restarts_with_compacted_log, set_up_alone, simulated_tear_down)
