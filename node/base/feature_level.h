@@ -22,7 +22,9 @@ enum {
     /* The feature levels that this binary supports. Every metadata log begins at the lowest, which therefore
      * stays the same too. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 1,
+    FEATURE_LEVEL_MAX = 2,
+
+    FEATURE_LEVEL_1_1 = 2, /* The formats that version 1.1 adds. */
 };
 
 /* An inclusive range of levels. */
