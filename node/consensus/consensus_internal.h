@@ -27,7 +27,7 @@ struct consensus {
     struct id_map groups_by_id;
     struct id_map
         truncations; /* Has the replicas whose next opening truncates their logs (recovery_patch.h). */
-    struct id_map lacking_space; /* Has those that free their files first (recovery_deleted_range.h). */
+    struct id_map lacking_space; /* Has those that last failed to open (recovery_deleted_range.h). */
     uint64_t entry_bytes;        /* Total size of the applied entries in memory (libraft_entry_memory.h). */
     uint64_t swept_ms;           /* Raft clock time of the last sweep for expired entries. */
     bool needs_sweep;            /* Some Raft group may hold enough of them. */

@@ -63,10 +63,8 @@ bool raft_group_restart(struct raft_group *g)
 /* Ends the opening, and calls the owner. `error` is NULL on success. */
 static void finish_open(struct raft_group *g, const struct error *error)
 {
+    deleted_range_note_opened(g, error != NULL ? error->code : 0);
     if (error != NULL) {
-        if (error->code == ERR_NO_SPACE)
-            deleted_range_note_lack_of_space(g);
-
         /* The open callback reports this error in place of any earlier failure. */
         env_task_stop(raft_group_env(g), &g->life.fail_task);
         free(g->life.failure);
@@ -265,6 +263,8 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
 {
     struct raft_group *g = container_of(req, struct raft_group, life.open_req);
     struct journal_group state;
+    if (status == ERR_NO_SPACE && deleted_range_free_unopened(g))
+        return;
     if (status != 0) {
         fail_open(g, status, error_describe(recovery->error));
         return;
@@ -401,7 +401,7 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *o, str
     g->survey.mark = state.mark;
     g->leader.must_skip = state.must_skip || state.mark == JOURNAL_MARK_RECOVER;
     g->life.opened = cb;
-    int rv = deleted_range_free_unopened(g) ? 0 : open_log(g);
+    int rv = open_log(g);
     if (rv != 0)
         raft_group_free(g);
     else

@@ -114,17 +114,25 @@ static void on_unopened_response(struct peer_pull *pull, const Flotilla__Catchup
         raft_group_open_log(g);
 }
 
-void deleted_range_note_lack_of_space(struct raft_group *g)
-{
-    if (!g->snapshot_replaces_log && id_map_find(&g->consensus->lacking_space, g->id) == NULL)
-        id_map_add(&g->consensus->lacking_space, g->id, g->consensus);
-}
-
-bool deleted_range_free_unopened(struct raft_group *g)
+/* Returns true if there was such a note. */
+static bool take_lack_of_space(struct raft_group *g)
 {
     if (id_map_find(&g->consensus->lacking_space, g->id) == NULL)
         return false;
 
     id_map_remove(&g->consensus->lacking_space, g->id);
-    return ask_leader(g, FIRST_INDEX, on_unopened_response);
+    return true;
+}
+
+void deleted_range_note_opened(struct raft_group *g, int status)
+{
+    (void)take_lack_of_space(g);
+    if (status == ERR_NO_SPACE && !g->snapshot_replaces_log)
+        id_map_add(&g->consensus->lacking_space, g->id, g->consensus);
+}
+
+bool deleted_range_free_unopened(struct raft_group *g)
+{
+    return take_lack_of_space(g) && !raft_group_is_closing(g) &&
+           ask_leader(g, FIRST_INDEX, on_unopened_response);
 }

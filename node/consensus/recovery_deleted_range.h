@@ -2,8 +2,8 @@
  * it delete. It therefore asks the leader where its log starts, and discards what the leader has deleted
  * (decision 4). The request needs no write, and works in any term and during a catch-up.
  *
- * Invariant: acknowledged entries are discarded only if the leader has deleted all of them. The replica then
- * counts as corrupt until it has caught up (recovery_repair.h). */
+ * Invariant: acknowledged entries are discarded only if the leader has deleted all of them, and the disk is
+ * still full. The replica then counts as corrupt until it has caught up (recovery_repair.h). */
 #ifndef CONSENSUS_RECOVERY_DELETED_RANGE_H
 #define CONSENSUS_RECOVERY_DELETED_RANGE_H
 
@@ -20,9 +20,9 @@ struct deleted_range {
 void deleted_range_tick(struct raft_group *g);
 void deleted_range_stop(struct raft_group *g); /* Cancels the request, if one is in flight. */
 
-/* Notes that the replica cannot start for lack of space. It frees its files before it opens again. */
-void deleted_range_note_lack_of_space(struct raft_group *g);
-/* Returns true if it frees the files of such a replica first, and then calls raft_group_open_log. */
+void deleted_range_note_opened(struct raft_group *g, int status); /* Reports how an opening has ended. */
+/* Call it when the log has just failed to open for lack of space. If the previous opening failed for that
+ * reason too, it frees the replica's files, calls raft_group_open_log later, and returns true. */
 bool deleted_range_free_unopened(struct raft_group *g);
 
 /* ---- raft_group_open.c ---- */

@@ -316,6 +316,30 @@ TEST(test_full_node_recovers_after_each_remedy_in_each_activity)
     assert_int_equal(failures, 0);
 }
 
+static bool victim_runs(void *)
+{
+    const struct raft_group *g = victim_group();
+    return g != NULL && !raft_group_is_opening(g);
+}
+
+/* Discarding the log costs the replica its vote until it has caught up. */
+TEST(test_replica_keeps_deleted_entries_if_space_returns_before_it_opens_again)
+{
+    const struct remedy *remedy = &remedies[2];
+    begin(remedy, 1);
+    replay_wal(remedy);
+    write_messages(remedy, 1);
+    assert_int_equal(client_run(&admin, NULL, "trimTopic", "{'topic': 't', 'offset': %d}", MESSAGES + 1), 0);
+    run(2000);
+    assert_null(victim_group());
+
+    shrink_disk(VICTIM, SMALL_DISK_BYTES);
+    assert_true(sim_run_until(cluster.sim, RECOVERY_MS * NS_PER_MS, victim_runs, NULL));
+    assert_false(raft_group_is_damaged(victim_group()));
+    assert_int_equal(log_end_offset(victim_group()->log), MESSAGES);
+    end();
+}
+
 TEST(test_writes_resume_within_seconds_after_all_disks_were_full)
 {
     enum { RESUME_MS = 6000 };
