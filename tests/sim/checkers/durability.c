@@ -2,7 +2,9 @@
 #include "tests/sim/checkers/durability.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/wal/wal_internal.h"
+#include "proto/util/units.h"
 #include "tests/sim/checkers/probe.h"
+#include "tests/sim/env/env_sim_disk.h"
 #include <inttypes.h>
 
 /* A leader can make a replica rebuild its log, which also marks it as corrupt. That may have begun since the
@@ -16,6 +18,15 @@ static bool may_be_rebuilding(const struct durability *d, const struct sim_node 
            d->was_empty;
 }
 
+/* A replica discards a log that its leader has deleted if a retry of its start finds the disk still full. */
+static bool may_have_freed_space(const struct durability *d, const struct sim_node *n,
+                                 const struct raft_group *g)
+{
+    enum { RETRY_MIN_MS = 4500 }; /* The reconciler's pause, on a host whose uptime runs fast. */
+    return log_last_index(raft_group_log(g)) == 0 &&
+           n->host->disk->full_ns >= d->checked_ns + RETRY_MIN_MS * NS_PER_MS;
+}
+
 static void check_restart(const struct durability *d, struct history *history, const char *name,
                           const struct sim_node *n, const struct raft_group *g, bool disk_is_faulty)
 {
@@ -27,7 +38,8 @@ static void check_restart(const struct durability *d, struct history *history, c
     counters_add(history->counters, "restarted_replicas_checked", 1);
     counters_add(history->counters, "restarted_replicas_in_doubt", probe_is_in_doubt(g));
     if (probe_needs_repair(g)) {
-        if (!disk_is_faulty && !may_be_rebuilding(d, n, g))
+        counters_add(history->counters, "restarted_replicas_freed", may_have_freed_space(d, n, g));
+        if (!disk_is_faulty && !may_be_rebuilding(d, n, g) && !may_have_freed_space(d, n, g))
             history_fail(history,
                          "%s: the replica on node %u is corrupt after a restart, but its disk is intact",
                          name, n->id);
@@ -63,6 +75,7 @@ void durability_check(struct durability *d, struct history *history, const char 
                              .was_empty =
                                  durable == 0 || committed == 0 || log_last_index(raft_group_log(g)) == 1,
                              .index = durable < committed ? durable : committed,
+                             .checked_ns = sim_now_ns(n->cluster->sim),
                              .incarnation = n->incarnation,
                              .wipe_count = n->wipe_count,
                              .stop_count = n->stop_count};

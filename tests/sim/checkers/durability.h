@@ -2,7 +2,8 @@
  * find such a loss only if a majority suffers it at the same time.
  *
  * - A replica has every committed entry that it had reported as durable, or knows that it is corrupt.
- * - On an intact disk, neither a kill nor a power loss makes a replica corrupt. */
+ * - On an intact disk, neither a kill nor a power loss makes a replica corrupt, unless the disk stays too
+ * full to open its log (node/consensus/recovery_deleted_range.h). */
 #ifndef SIM_CHECKERS_DURABILITY_H
 #define SIM_CHECKERS_DURABILITY_H
 
@@ -14,6 +15,7 @@ struct durability {
     bool was_intact;
     bool was_empty; /* It had no durable and committed entry, or only the initial configuration. */
     uint64_t index; /* The entries up to it were durable and committed, so no truncation removes them. */
+    uint64_t checked_ns;
     unsigned incarnation, wipe_count, stop_count; /* Of its node. */
 };
 

@@ -174,13 +174,19 @@ static void dirty_detach(struct sim_inode *inode, uint64_t begin, uint64_t end)
     }
 }
 
+int sim_disk_reject(struct sim_disk *disk)
+{
+    disk->full_ns = sim_now_ns(disk->sim);
+    return ERR_NO_SPACE;
+}
+
 /* Accounts for a file's new size. Returns 0, or ERR_NO_SPACE if the disk is full. */
 static int take_space(struct sim_inode *inode, uint64_t new_size)
 {
     struct sim_disk *disk = inode->disk;
     uint64_t used = disk->used - inode->live.size + new_size;
     if (new_size > inode->live.size && used > disk->capacity && !disk->is_thin)
-        return ERR_NO_SPACE;
+        return sim_disk_reject(disk);
     disk->used = used;
     return 0;
 }

@@ -56,6 +56,7 @@ struct sim_disk {
     unsigned undone_count;
     uint64_t capacity;
     bool is_thin;
+    uint64_t full_ns; /* When it last returned ERR_NO_SPACE, or 0. */
     uint64_t evicted_bytes, read_bytes;
     uint64_t used; /* Total live size of all files, in bytes. */
     uint64_t sync_min_ns;
@@ -101,6 +102,7 @@ void sim_disk_undo(struct sim_disk *disk, uint64_t from, uint64_t to);
  * unless it was cached. The file must exist. */
 uint64_t sim_disk_partial_writes(const struct sim_host *host, const char *path);
 
+int sim_disk_reject(struct sim_disk *disk); /* Notes that the disk is full, and returns ERR_NO_SPACE. */
 bool sim_disk_fails(struct sim_disk *disk, unsigned per_million);
 
 #endif

@@ -272,7 +272,7 @@ static int file_sync(struct env_file *file)
     int rv = apply_file_faults(f, sync_begin(f->process));
     if (rv == 0 && disk_of(f)->is_thin && disk_of(f)->used > disk_of(f)->capacity &&
         !list_empty(&f->inode->dirty))
-        rv = ERR_NO_SPACE;
+        rv = sim_disk_reject(disk_of(f));
     if (rv == 0) {
         sync_inode(f->process, f->inode);
         f->inode->promised_change = disk_of(f)->last_change;
