@@ -4,6 +4,7 @@
 #include "node/cluster/recovery/known_losses.h"
 #include "tests/sim/backup/audit.h"
 #include "tests/sim/backup/phases.h"
+#include "tests/sim/remote/remote_workload.h"
 
 enum { REPAIR_MS = 60000, CHECKED_PASSES = 3, CORRUPTED_BYTE = 100 };
 
@@ -62,8 +63,8 @@ static void lose_page(struct run *r, const struct catalog *c, struct victim *v)
                 remote_object_name(g->id, part->object, v->page);
         }
     }
-    if (candidates > 0)
-        sim_bucket_lose(r->cluster.options.bucket, v->page);
+    if (candidates > 0 && sim_bucket_lose(r->cluster.options.bucket, v->page))
+        remote_workload_note_loss(r->remote, v->page);
 }
 
 /* An idle cluster writes no later cut, and so never sweeps the last one. A whole pass over it must do. */

@@ -11,6 +11,7 @@
 struct known_object {
     char name[BUCKET_NAME_SIZE];
     bool was_written;
+    bool is_lost;          /* The simulator has removed it, and no visit has found it again. */
     uint32_t crc;          /* Of the first write's content. */
     struct slice verified; /* The stored bytes that `listing` stems from, or empty. */
     struct remote_listing listing;
@@ -68,6 +69,11 @@ void remote_objects_note_write(struct remote_objects *o, const char *name, struc
     slice_unref(&content);
 }
 
+void remote_objects_note_loss(struct remote_objects *o, const char *name)
+{
+    known_object(o, name)->is_lost = true;
+}
+
 void remote_objects_garble(struct remote_objects *o, const char *name, struct slice stored)
 {
     static const uint8_t salt[ENVELOPE_SALT_SIZE] = {1};
@@ -117,7 +123,9 @@ static const struct remote_listing *children_of(struct remote_objects *o, const 
     struct known_object *k = known_object(o, remote_object_name(v->raft_group_id, part->object, name));
     const struct sim_bucket *origin = v->may_inherit ? sim_bucket_origin(v->bucket) : NULL;
     const struct slice *stored = sim_bucket_find(v->bucket, name);
-    if (verify(o, k, part, stored) || (origin != NULL && verify(o, k, part, sim_bucket_find(origin, name))))
+    k->is_lost &= stored == NULL;
+    if (k->is_lost || verify(o, k, part, stored) ||
+        (origin != NULL && verify(o, k, part, sim_bucket_find(origin, name))))
         return &k->listing;
     history_fail(o->history, "%s needs %s for the offsets from %" PRId64 " to %" PRId64 ", but it is %s",
                  v->owner, name, part->first_offset, part->end_offset,

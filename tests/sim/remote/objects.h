@@ -17,6 +17,9 @@ struct remote_objects {
 void remote_objects_init(struct remote_objects *o, struct history *history);
 /* Fails the run if an earlier write of this name had a different content. */
 void remote_objects_note_write(struct remote_objects *o, const char *name, struct slice stored);
+/* Reports that the simulator has removed an object. Until it returns, a visit uses its last known children.
+ */
+void remote_objects_note_loss(struct remote_objects *o, const char *name);
 /* Flips a bit in a batch of a chunk that a visit has seen, and makes the envelope valid again. */
 void remote_objects_garble(struct remote_objects *o, const char *name, struct slice stored);
 

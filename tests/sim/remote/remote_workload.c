@@ -237,6 +237,12 @@ void remote_workload_check_nodes(struct remote_workload *w)
         tiered_replicas_step(&w->replicas);
 }
 
+void remote_workload_note_loss(struct remote_workload *w, const char *name)
+{
+    if (w != NULL)
+        remote_objects_note_loss(&w->replicas.objects, name);
+}
+
 void remote_workload_end(struct remote_workload *w)
 {
     if (w == NULL)

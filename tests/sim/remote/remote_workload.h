@@ -17,6 +17,7 @@ bool remote_workload_set_up(struct remote_workload *w);
 void remote_workload_start(struct remote_workload *w);
 void remote_workload_step(struct remote_workload *w);
 void remote_workload_check_nodes(struct remote_workload *w);
+void remote_workload_note_loss(struct remote_workload *w, const char *name); /* See objects.h. */
 void remote_workload_end(struct remote_workload *w);
 /* Returns true if uploads, eviction, retention and the copy of inherited objects have caught up. Otherwise
  * `why` describes what has not. */
