@@ -99,7 +99,7 @@ add_to(session/login tokens SOURCES security/helper_issuer.c)
 add_to(frontend amqp/security amqp1/logins nats/logins pulsar/logins SOURCES security/helper_issuer.c)
 add_to(app upgrade LIBRARIES next_version)
 add_to(client/cli workload/verifier LIBRARIES fault_workload)
-add_to(sim checkers/group_history checkers/history plan protocols/nats_key_value_history LIBRARIES simulator)
+add_to(sim checkers/expiry checkers/group_history checkers/history plan protocols/nats_key_value_history LIBRARIES simulator)
 add_to(sim checkers/remote_objects SOURCES remote/helper_store.c LIBRARIES simulator)
 # These programs run complete nodes in the simulator.
 add_to(sim checkers/votes corruption/pair faults/scenario frozen_node histories planned_stop rollout scheduling/scheduling slow_disk

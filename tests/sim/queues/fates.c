@@ -348,7 +348,8 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
 {
     const struct message_facts *f = &replay_record(q->log, offset)->facts;
     const struct queue_settings *s = &q->definition->settings;
-    int64_t age_ms = q->log->latest_ms - max_i64(f->due_ms, f->timestamp_ms);
+    const int64_t time_ms = replay_time_ms(q->log, offset);
+    int64_t age_ms = q->log->latest_ms - max_i64(f->due_ms, time_ms);
     const int64_t reopened_ms = replay_copy(q, offset)->reopened_ms;
     if (reopened_ms != 0)
         age_ms = min_i64(age_ms, q->log->latest_ms - reopened_ms);
@@ -364,7 +365,7 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
         return !is_leased &&
                ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
                 (f->ttl_ms != MESSAGE_NO_TTL && reopened_ms == 0 && age_ms >= f->ttl_ms) ||
-                policies_let_expire(q, offset, reopened_ms != 0 || f->due_ms > f->timestamp_ms, age_ms));
+                policies_let_expire(q, offset, reopened_ms != 0 || f->due_ms > time_ms, age_ms));
     case DEATH_MAXLEN:
         return !is_leased && (s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT);
     }

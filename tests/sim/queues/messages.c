@@ -155,7 +155,7 @@ static void check_duplicate(struct queue_verifier *v, struct tracked_message *m,
     if (a->latest_ms < *until_ms)
         VERIFIER_FAIL(v, "queue %s stores the id of message %" PRIx64 " twice within its dedup-window",
                       a->owner->name, m->original->id);
-    *until_ms = a->record->timestamp_ms + a->owner->settings.dedup_window_ms;
+    *until_ms = a->time_ms + a->owner->settings.dedup_window_ms;
 }
 
 static void check_topic_record(struct queue_verifier *v, struct tracked_message *m, int64_t offset)

@@ -76,6 +76,7 @@ struct arrival {
     const struct definition *owner; /* The queue of a private log; otherwise NULL. */
     const struct record *record;
     bool is_move;
+    int64_t time_ms;   /* See replay_time_ms. */
     int64_t latest_ms; /* The highest time that a leader of the log has read. */
 };
 void messages_arrived(struct queue_verifier *v, struct tracked_message *m, const struct arrival *arrival);

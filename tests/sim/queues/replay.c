@@ -5,6 +5,7 @@
 #include "proto/marker.h"
 #include "proto/queue/death.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include "tests/sim/clients/forgery.h"
 #include "tests/sim/queues/policies.h"
 #include <inttypes.h>
@@ -177,13 +178,24 @@ void replay_check_start(struct log_model *log, int64_t offset)
     }
 }
 
+void replay_note_clock(struct log_model *log, int64_t time_ms, int64_t wall_ms)
+{
+    log->latest_ms = max_i64(log->latest_ms, time_ms);
+    log->lag_ms = max_i64(log->lag_ms, wall_ms - time_ms);
+}
+
+int64_t replay_time_ms(const struct log_model *log, int64_t offset)
+{
+    return replay_record(log, offset)->facts.timestamp_ms - log->lag_ms;
+}
+
 int64_t replay_due_ms(const struct queue_model *q, int64_t offset)
 {
     const struct message_facts *facts = &replay_record(q->log, offset)->facts;
     const int64_t delay_ms = q->definition->settings.delay_ms;
     if ((q->definition->rules & RULE_REAPPLIES_DELAY) == 0)
         return facts->due_ms;
-    return delay_ms > 0 ? facts->timestamp_ms + delay_ms : 0;
+    return delay_ms > 0 ? replay_time_ms(q->log, offset) + delay_ms : 0;
 }
 
 bool replay_may_have_affinity(const struct queue_model *q)
@@ -403,6 +415,7 @@ static void accept_record(struct log_model *log, const struct record *record, st
 {
     const struct record_model r = *replay_record(log, record->offset);
     arrival->record = record;
+    arrival->time_ms = replay_time_ms(log, record->offset);
     bool is_inbox = arrival->owner != NULL && arrival->owner->inbox_log_id == log->id;
     if (r.message != NULL)
         messages_stored_at(r.message, log->partition, record->offset + (is_inbox ? INBOX_FIRST_OFFSET : 0));

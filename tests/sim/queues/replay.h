@@ -134,6 +134,7 @@ struct log_model {
     uint64_t term;        /* Of the newest leader. */
     uint64_t rest_ns;     /* When a leader last had no uncommitted operation. */
     int64_t latest_ms;    /* The highest time that a leader has read. */
+    int64_t lag_ms;       /* The most by which such a time was behind the leader's wall time. */
     int64_t start_offset; /* The highest of all replicas. */
 };
 
@@ -144,6 +145,8 @@ void replay_add(struct queue_verifier *v, struct log_model *log);
 /* These two ignore an entry that was replayed before. */
 void replay_apply_batch(struct log_model *log, uint64_t index, const struct slice *batch);
 void replay_apply_state(struct log_model *log, uint64_t index, const void *entry, size_t size);
+/* Reports that a leader has read the cluster time `time_ms`, while its wall time was `wall_ms`. */
+void replay_note_clock(struct log_model *log, int64_t time_ms, int64_t wall_ms);
 /* Checks the log start offset of a replica. */
 void replay_check_start(struct log_model *log, int64_t offset);
 /* Compares the cursors and the timer with the fates of the records. */
@@ -157,6 +160,8 @@ int64_t replay_end(const struct log_model *log);
 /* Returns the first offset of the oldest open transaction, or replay_end. */
 int64_t replay_stable_end(const struct log_model *log);
 const struct record_model *replay_record(const struct log_model *log, int64_t offset);
+/* Returns the earliest cluster time to which a leader can have converted the record's timestamp. */
+int64_t replay_time_ms(const struct log_model *log, int64_t offset);
 /* Returns the record's due time in this queue, or 0. */
 int64_t replay_due_ms(const struct queue_model *q, int64_t offset);
 /* Returns true if a leader may have applied key affinity, even if no lease has shown that yet. */

@@ -330,8 +330,7 @@ static int64_t op_time_ms(const struct queue_log *log)
 {
     const struct log_tap *t = log->listener_data;
     int64_t now_ms = t->log_ops->time_ms(log);
-    if (now_ms > t->model->latest_ms)
-        t->model->latest_ms = now_ms;
+    replay_note_clock(t->model, now_ms, t->log_ops->timestamp_of(log, now_ms));
     if (is_newest_leader(t))
         times_widen(&t->model->since_rest, now_ms);
     return now_ms;
