@@ -149,7 +149,8 @@ enum error_class {
     X(WRONG_KEY, -115, BAD_ARGUMENT, "the archive is encrypted with another key")                            \
     X(MIGRATING, -116, BAD_ARGUMENT, "the topic accepts no records until its migration is cut over")         \
     X(REMOTE_UNAVAILABLE, -117, RETRIABLE, "the records are in the bucket, which cannot deliver them now")   \
-    X(LIMIT_REACHED, -118, BAD_ARGUMENT, "a limit of the node is reached")
+    X(LIMIT_REACHED, -118, BAD_ARGUMENT, "a limit of the node is reached")                                   \
+    X(ID_REUSED, -400, BAD_ARGUMENT, "the id was sent before with another key or body")
 
 enum error_code {
     ERROR_OK = 0,

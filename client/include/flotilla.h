@@ -135,7 +135,8 @@ enum flotilla_error {
     FLOTILLA_ERR_WRONG_KEY = -115,
     FLOTILLA_ERR_MIGRATING = -116,
     FLOTILLA_ERR_REMOTE_UNAVAILABLE = -117,
-    FLOTILLA_ERR_LIMIT_REACHED = -118
+    FLOTILLA_ERR_LIMIT_REACHED = -118,
+    FLOTILLA_ERR_ID_REUSED = -400
 };
 
 /* Returns a stable name for logs and JSON, such as "timed_out", or "unknown" for an unknown code. */

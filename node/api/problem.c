@@ -64,6 +64,7 @@ unsigned problem_status(int error)
         return 413;
     case ERR_INVALID_SCHEMA:
     case ERR_CONTRACT_VIOLATED:
+    case ERR_ID_REUSED:
         return 422;
     case ERR_OVERLOADED:
     case ERR_QUEUE_FULL:

@@ -8,6 +8,7 @@
 
 /* tests/next/changes.cmake has examples. */
 const struct feature_row feature_table[] = {
+    {FEATURE_LEVEL_1_1, FEATURE_METADATA, .message = "PartitionRecord", .field = "added_ms"},
     {0},
 };
 

@@ -29,6 +29,12 @@
     X(UNCOMMITTED_SERVED, "records are served before they are committed")                                    \
     X(KEY_NOT_REPLICATED, "only the leader remembers an idempotency key")                                    \
     X(KEY_SPREAD, "a repeated idempotency key may go to another partition of its queue")                     \
+    X(CONTENT_UNCOMPARED, "another message with a known idempotency key is dropped as a duplicate")          \
+    X(JOB_KEY_COMPARED, "the key of a job is treated like any other idempotency key")                        \
+    X(LOCATION_UNRECORDED, "the home of an idempotency key does not record its partition")                   \
+    X(LOCATION_IGNORED, "an original is stored although its repetition has gone to another partition")       \
+    X(GROWTH_FORGETS_KEYS, "the former homes of idempotency keys are not asked after a growth")              \
+    X(DUPLICATE_UNCOUNTED, "a dropped duplicate is missing from the totals")                                 \
     X(SETTLEMENT_MISDIRECTED, "a receipt settles the message after its own")                                 \
     X(DETACHED_LEASE_REVOKED, "a new leader ends the leases that have no holder")                            \
     X(LATE_ACK_CONFIRMED, "a late acknowledgement succeeds although its message has left the queue")         \

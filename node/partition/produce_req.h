@@ -27,6 +27,7 @@ enum { KEY_IS_STORED = 1, KEY_IS_HELD };
 /* The result of the search for an idempotency key among those below `end_offset`. */
 struct idempotency_search {
     int64_t offset, time_ms; /* Of the earlier batch. The time is 0 if there is none. */
+    uint64_t nonce;
     int64_t end_offset;
     bool has_failed;
 };
@@ -50,6 +51,9 @@ struct produce_req {
     struct chain_owner chain_owner;
     bool has_chain_end; /* True if a chained batch has named another offset than that of `chain_end`. */
     struct chain_end chain_end;
+    /* For a batch with an idempotency key, as in node/queue/dedup/idempotency_key.h. Both may be 0. */
+    uint64_t fingerprint;
+    bool has_job_key;
     bool is_copy;   /* The batch belongs to a migration (proto/kafka/migration.h). */
     uint32_t owner; /* For fair turns on the workers (env/decode_pool.h), or 0. */
     /* NULL, or a check (record_check.h) that lives until the callback. Its error does not apply to a retry of

@@ -119,16 +119,18 @@ static void on_checked(struct id_search *search)
     release_appends(a->engine);
 }
 
-/* Idempotency keys have their own set of ids, because one set has only one window. */
+/* Idempotency keys have their own sets of ids, because one set has only one window. */
 static void select_ids(const struct queue_engine *e, struct append *a, int64_t requested_ms)
 {
     /* Either node's metadata may be the newer one. */
     a->dedup_window_ms = max_i64(requested_ms, e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0);
     a->id_kind = ID_OF_MESSAGE;
-    if (a->dedup_window_ms == 0 && requested_ms == APPEND_WINDOW_OF_KEYS) {
-        a->dedup_window_ms = engine_key_window_ms(e);
+    if (requested_ms == APPEND_WINDOW_OF_JOBS)
+        a->id_kind = ID_OF_JOB;
+    else if (requested_ms == APPEND_WINDOW_OF_KEYS && a->dedup_window_ms == 0)
         a->id_kind = ID_OF_REQUEST;
-    }
+    if (a->id_kind != ID_OF_MESSAGE)
+        a->dedup_window_ms = engine_key_window_ms(e, a->id_kind);
 }
 
 void appends_receive(struct queue_engine *e, const struct recipient *from,
@@ -156,7 +158,8 @@ void appends_receive(struct queue_engine *e, const struct recipient *from,
     list_push(&e->appends, &a->node);
     list_push(&e->held, &a->held_node);
     a->is_checked = a->dedup_window_ms <= 0 ||
-                    dedup_check_start(engine_dedup(e, a->id_kind), &a->check, batch, on_checked);
+                    dedup_check_start(engine_dedup(e, a->id_kind), &a->check, batch, request->fingerprints,
+                                      request->n_fingerprints, on_checked);
     release_appends(e);
 }
 
@@ -177,10 +180,17 @@ void appends_stop(struct queue_engine *e)
 
 /* ---- screening and proposal ---- */
 
+static enum id_kind kind_of_key(const struct produce_req *req)
+{
+    return req->has_job_key ? ID_OF_JOB : ID_OF_REQUEST;
+}
+
 int appends_admit_key(void *data, struct produce_req *req, const struct batch_header *header,
                       const struct slice *batch)
 {
-    return dedup_admit_key(engine_dedup(data, ID_OF_REQUEST), engine_key_window_ms(data), req, header, batch);
+    const enum id_kind kind = kind_of_key(req);
+    return dedup_admit_key(engine_dedup(data, kind), engine_key_window_ms(data, kind),
+                           engine_chosen_window_ms(data) == 0, req, header, batch);
 }
 
 /* The other rules apply when the router has removed the duplicates. The original of a duplicate could
@@ -194,6 +204,8 @@ static int screen_append(struct queue_engine *e, struct append *a, const struct 
         int status = dedup_admit(e->dedup[a->id_kind], a->dedup_window_ms, header, &a->check, &a->screening);
         if (status == ERR_QUEUE_FULL && has_conditions)
             screening_defer_repeated_ids(&a->screening);
+        if (status == ERR_QUEUE_FULL)
+            dedup_note_verdicts(e->dedup[a->id_kind], &a->check, &a->screening);
         if (status != 0)
             return status;
     }
@@ -209,8 +221,8 @@ int appends_admit(void *data, struct produce_req *req, const struct batch_header
 {
     struct queue_engine *e = data;
     e->screened = NULL;
-    e->has_admitted_key =
-        e->dedup[ID_OF_REQUEST] != NULL && header->producer_id >= PRODUCER_ID_FIRST_KEY && !req->is_copy;
+    e->admitted_key =
+        header->producer_id >= PRODUCER_ID_FIRST_KEY && !req->is_copy ? e->dedup[kind_of_key(req)] : NULL;
     if (e->leader != NULL && fence_stops_appends(e->leader)) {
         /* The service waits after this error, and keeps the order of the batches. */
         return produce_fail(req, ERR_OVERLOADED,
@@ -230,8 +242,8 @@ int appends_admit(void *data, struct produce_req *req, const struct batch_header
 const struct bytes *appends_tied_entry(void *data)
 {
     const struct queue_engine *e = data;
-    if (e->has_admitted_key)
-        return dedup_entry(e->dedup[ID_OF_REQUEST]);
+    if (e->admitted_key != NULL)
+        return dedup_entry(e->admitted_key);
     return e->screened != NULL && e->screened->dedup_window_ms > 0
                ? dedup_entry(e->dedup[e->screened->id_kind])
                : NULL;
@@ -251,8 +263,8 @@ void appends_batch_proposed(void *data, const struct batch_header *header, const
     /* If the screened append was rejected afterwards, this can be a tied batch or a marker. */
     const struct append *a = e->screened;
     bool is_screened = a != NULL && header->producer_id == a->producer_id && !batch_is_marker(header);
-    if (e->has_admitted_key && header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_marker(header))
-        dedup_proposed(e->dedup[ID_OF_REQUEST], header->base_offset);
+    if (e->admitted_key != NULL && header->producer_id >= PRODUCER_ID_FIRST_KEY && !batch_is_marker(header))
+        dedup_proposed(e->admitted_key, header->base_offset);
     else if (is_screened && a->dedup_window_ms > 0)
         dedup_proposed(e->dedup[a->id_kind], header->base_offset);
     bool has_verdicts = is_screened && a->screening.verdicts.size == (size_t)header->record_count;

@@ -1,5 +1,6 @@
 #include "node/queue/engine.h"
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/sabotage.h"
@@ -143,24 +144,60 @@ static void update_index(struct env_task *task)
 
 static int64_t current_dedup_window_ms(void *data, enum id_kind kind);
 
+static bool has_level(const struct queue_engine *e, uint32_t level)
+{
+    const struct queue_engine_runtime *runtime = e->replica.runtime;
+    return metadata_feature_level(runtime->metadata(runtime->data)) >= level;
+}
+
+static void on_duplicates_dropped(void *data, const int64_t *originals, size_t count)
+{
+    struct queue_engine *e = data;
+    if (e->replica.runtime->duplicates != NULL)
+        *e->replica.runtime->duplicates += count;
+    if (e->leader != NULL && has_level(e, FEATURE_LEVEL_1_1))
+        leader_note_duplicates(e->leader, originals, count);
+}
+
 struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind)
 {
     if (e->dedup[kind] == NULL) {
-        e->dedup[kind] =
-            dedup_create(e->replica.log, kind, e->replica.runtime->logger, current_dedup_window_ms, e);
+        const struct dedup_owner owner = {e, e->dedup, current_dedup_window_ms, on_duplicates_dropped};
+        e->dedup[kind] = dedup_create(e->replica.log, kind, e->replica.runtime->logger, owner);
         dedup_set_leading(e->dedup[kind], e->leads);
     }
     return e->dedup[kind];
 }
 
-int64_t engine_key_window_ms(const struct queue_engine *e)
+int64_t engine_chosen_window_ms(const struct queue_engine *e)
 {
-    return e->replica.log->is_private ? QUEUE_KEY_WINDOW_MS : TOPIC_KEY_WINDOW_MS;
+    const struct queue_engine_runtime *runtime = e->replica.runtime;
+    if (e->replica.log->is_private)
+        return e->leader != NULL ? leader_dedup_window_ms(e->leader) : 0;
+    const struct partition_meta *partition;
+    const struct topic_meta *topic =
+        metadata_topic_by_group(runtime->metadata(runtime->data), e->replica.log->id, &partition);
+    return topic != NULL ? topic->config.dedup_window_ms : 0;
 }
 
-static int restore_ids(struct queue_engine *e, enum id_kind kind, const void *state, size_t size)
+int64_t engine_key_window_ms(const struct queue_engine *e, enum id_kind kind)
 {
-    return size > 0 || e->dedup[kind] != NULL ? dedup_restore(engine_dedup(e, kind), state, size) : 0;
+    if (kind == ID_OF_JOB || kind == ID_OF_JOB_LOCATION)
+        return max_i64(JOB_KEY_WINDOW_MS, engine_chosen_window_ms(e));
+    if (e->replica.log->is_private) /* With a window of its own, the queue stores a key as ID_OF_MESSAGE. */
+        return QUEUE_KEY_WINDOW_MS;
+    return max_i64(TOPIC_KEY_WINDOW_MS, has_level(e, FEATURE_LEVEL_1_1) ? engine_chosen_window_ms(e) : 0);
+}
+
+static_assert((int)ID_KINDS == SNAPSHOT_ID_KINDS, "the snapshot has a section for each kind of id");
+
+static int restore_ids(struct queue_engine *e, const struct engine_snapshot *s)
+{
+    for (enum id_kind kind = 0; kind < ID_KINDS; kind++)
+        if ((s->ids[kind].size > 0 || e->dedup[kind] != NULL) &&
+            dedup_restore(engine_dedup(e, kind), s->ids[kind].data, s->ids[kind].size) != 0)
+            return ERR_CORRUPT;
+    return 0;
 }
 
 static void on_add_kept(void *data, struct kept_entries *kept)
@@ -249,6 +286,8 @@ static int on_state_applied(void *data, uint64_t index, const void *bytes, size_
     if (has_ids) {
         /* A chunk does not fit after a lost one. Its ids stay in memory, and a leader seals them again. */
         status = dedup_apply_entry(engine_dedup(e, kind), index, bytes, size);
+        if (id_kind_is_location(kind))
+            locations_entry_applied(e);
         return status == ERR_CORRUPT && r->committed.doubt.is_raised ? 0 : status;
     }
     if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
@@ -287,21 +326,30 @@ static int on_batch_applied(void *data, uint64_t index, const struct batch_heade
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct queue_engine *e = data;
-    struct bytes table = {0}, mover = {0}, ids = {0}, keys = {0};
+    struct bytes table = {0}, mover = {0}, ids[ID_KINDS] = {0};
     queue_table_snapshot(&e->replica.committed, &table);
     if (e->replica.mover != NULL)
         mover_snapshot(e->replica.mover, &mover);
-    FOR_EACH_DEDUP (d, e)
-        dedup_snapshot(*d, *d == e->dedup[ID_OF_MESSAGE] ? &ids : &keys);
-    if (table.size + mover.size + e->tied.size + ids.size + keys.size > 0)
-        engine_snapshot_encode(&(struct engine_snapshot){table.data, mover.data, e->tied.data, table.size,
-                                                         mover.size, e->tied.size, e->tied_index, ids.data,
-                                                         ids.size, keys.data, keys.size},
-                               out);
+    struct engine_snapshot s = {table.data,
+                                mover.data,
+                                e->tied.data,
+                                table.size,
+                                mover.size,
+                                e->tied.size,
+                                .tied_index = e->tied_index};
+    size_t size = table.size + mover.size + e->tied.size;
+    for (enum id_kind kind = 0; kind < ID_KINDS; kind++) {
+        if (e->dedup[kind] != NULL)
+            dedup_snapshot(e->dedup[kind], &ids[kind]);
+        s.ids[kind].data = ids[kind].data;
+        size += s.ids[kind].size = ids[kind].size;
+    }
+    if (size > 0)
+        engine_snapshot_encode(&s, out);
     bytes_close(&table);
     bytes_close(&mover);
-    bytes_close(&ids);
-    bytes_close(&keys);
+    for (enum id_kind kind = 0; kind < ID_KINDS; kind++)
+        bytes_close(&ids[kind]);
 }
 
 static int on_restore(void *data, const void *state, size_t size)
@@ -317,8 +365,7 @@ static int on_restore(void *data, const void *state, size_t size)
     int status = size > 0 ? engine_snapshot_decode(state, size, &s) : 0;
     if (status != 0)
         return status;
-    if (restore_ids(e, ID_OF_MESSAGE, s.ids, s.ids_size) != 0 ||
-        restore_ids(e, ID_OF_REQUEST, s.keys, s.keys_size) != 0)
+    if (restore_ids(e, &s) != 0)
         return ERR_CORRUPT;
     if (size == 0)
         return r->mover != NULL ? mover_restore(r->mover, NULL, 0) : 0;
@@ -441,6 +488,7 @@ static void start_leader(struct queue_engine *e)
 static void stop_leader(struct queue_engine *e)
 {
     appends_reject_held(e);
+    locations_reject_all(e);
     FOR_EACH_DEDUP (d, e)
         dedup_set_leading(*d, false);
     if (e->leader == NULL)
@@ -479,11 +527,12 @@ static int64_t current_dedup_window_ms(void *data, enum id_kind kind)
     if (!runtime->may_route(runtime->data) || metadata_needs_refresh(m) ||
         runtime->role(runtime->data) != ROLE_PRIMARY)
         return INT64_MAX;
-    if (kind == ID_OF_REQUEST)
-        return engine_key_window_ms(e);
+    if (e->replica.log->is_private && kind != ID_OF_REQUEST &&
+        (e->leader == NULL || !leader_has_queues(e->leader)))
+        return INT64_MAX;
+    if (kind != ID_OF_MESSAGE)
+        return engine_key_window_ms(e, kind);
     if (e->replica.log->is_private) {
-        if (e->leader == NULL || !leader_has_queues(e->leader))
-            return INT64_MAX;
         if (leader_dedup_window_ms(e->leader) > 0)
             return leader_dedup_window_ms(e->leader);
         return (e->replica.log->id & QUEUE_LOG_TRANSIENT) != 0 ? IMPLIED_TRANSIENT_WINDOW_MS
@@ -571,6 +620,7 @@ struct queue_engine *queue_engine_create(struct queue_log *log, const struct que
     e->replica.runtime = runtime;
     list_init(&e->held);
     list_init(&e->appends);
+    list_init(&e->locatings);
     list_init(&e->preparations);
     log->listener = &listener;
     log->listener_data = e;
@@ -715,7 +765,8 @@ static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *fra
 {
     if (!e->leads || frame->term != e->term)
         return ERR_NOT_LEADER;
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND ||
+        frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_LOCATE)
         return check_queues_started(e, frame->queue_id);
     if (checks_topic(frame) || queue_engine_serves(e, frame->queue_id))
         return 0;
@@ -807,6 +858,8 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
         reject(e, from, frame, status);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
         appends_receive(e, &sender, frame->append, payload);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_LOCATE)
+        locations_receive(e, &sender, frame->locate);
     else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE && frame->settle->prepare != NULL)
         prepare(e, from, frame);
     else if (checks_topic(frame))

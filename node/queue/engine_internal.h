@@ -1,4 +1,4 @@
-/* The state that the two files of the queue engine share. */
+/* The state that the files of the queue engine share. */
 #ifndef QUEUE_ENGINE_INTERNAL_H
 #define QUEUE_ENGINE_INTERNAL_H
 
@@ -17,10 +17,10 @@ struct queue_engine {
     bool leads;
     uint64_t term;
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
-    struct list appends, preparations;
-    struct append *screened; /* An append that has passed screening, whose batch is proposed next. */
-    bool has_admitted_key;   /* The batch that is proposed next has a new idempotency key. */
-    struct list held;        /* The appends that wait for their own check of ids, or for an earlier one. */
+    struct list appends, preparations, locatings;
+    struct append *screened;    /* An append that has passed screening, whose batch is proposed next. */
+    struct dedup *admitted_key; /* Unless it is NULL, the batch that is proposed next has a new key of it. */
+    struct list held;           /* The appends that wait for their own check of ids, or for an earlier one. */
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
 };
 
@@ -28,7 +28,9 @@ struct queue_engine {
 
 void engine_wake(void *engine); /* Wakes the leader, if there is one. */
 struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind); /* Creates it on first use. */
-int64_t engine_key_window_ms(const struct queue_engine *e);            /* The window of ID_OF_REQUEST. */
+/* Returns the window that the user has set for the log's queue or topic, or 0. */
+int64_t engine_chosen_window_ms(const struct queue_engine *e);
+int64_t engine_key_window_ms(const struct queue_engine *e, enum id_kind kind); /* Not for ID_OF_MESSAGE. */
 void engine_send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result);
 
 /* ---- appends.c ---- */
@@ -48,5 +50,13 @@ int appends_admit_key(void *data, struct produce_req *req, const struct batch_he
                       const struct slice *batch);
 const struct bytes *appends_tied_entry(void *data);
 void appends_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch);
+
+/* ---- locations.c ---- */
+
+/* Starts a router's request on the leader. The router receives exactly one result. */
+void locations_receive(struct queue_engine *e, const struct recipient *from,
+                       const Flotilla__QueueLocate *request);
+void locations_entry_applied(struct queue_engine *e); /* Reports an id entry with locations. */
+void locations_reject_all(struct queue_engine *e);    /* Fails the requests with ERR_NOT_LEADER. */
 
 #endif

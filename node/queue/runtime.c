@@ -615,6 +615,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
         .records = record_budget_create(cache_bytes),
         .transit = &runtime->transit,
         .ranges = &runtime->ranges,
+        .duplicates = &runtime->metrics.duplicates,
         .relocation = RELOCATION_LIMITS_DEFAULT,
         .transaction_max_timeout_ms = options->transaction_max_timeout_ms,
         .guard = options->guard,

@@ -63,10 +63,10 @@ struct runtime_metrics {
     struct queue_series *series;                    /* Hash table, keyed by queue and partition. */
     struct dead_letter_target *dead_letter_targets; /* Hash table, keyed by virtual host and name. */
     struct list active, idle, due; /* Engines. The current refresh still has to visit those that are due. */
-    uint64_t generation, moved_keys;
+    uint64_t generation, moved_keys, duplicates;
     uint64_t timing_series; /* The number of series that have histograms. */
     struct env_timer refresh;
-    struct metric node_metrics[4];
+    struct metric node_metrics[5];
 };
 
 struct queue_runtime {

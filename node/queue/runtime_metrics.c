@@ -57,6 +57,7 @@ enum {
 #define COUNTER_TABLE(X)                                                                                     \
     X(acknowledged, "flotilla_queue_acknowledged_total", "Messages that consumers have acknowledged.")       \
     X(retried, "flotilla_queue_retried_total", "Failed deliveries that were followed by a retry.")           \
+    X(duplicates, "flotilla_queue_duplicates_total", "Duplicates that the queue or its topic has dropped.")  \
     X(dead_lettered, "flotilla_queue_dead_lettered_total",                                                   \
       "Messages that were moved to a dead-letter queue.")                                                    \
     X(expired, "flotilla_queue_expired_total", "Messages whose time to live has ended.")                     \
@@ -493,6 +494,9 @@ void runtime_metrics_start(struct queue_runtime *runtime)
     metrics_add_counter(m, &metrics[3], "flotilla_queue_moved_keys_total",
                         "Idle sticky keys that lost their consumer, because their queue has too many keys.",
                         NULL, &runtime->metrics.moved_keys);
+    metrics_add_counter(m, &metrics[4], "flotilla_duplicates_total",
+                        "Messages that queues and topics have dropped, because they repeat an id.", NULL,
+                        &runtime->metrics.duplicates);
 }
 
 void runtime_metrics_stop(struct queue_runtime *runtime)

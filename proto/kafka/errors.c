@@ -82,6 +82,7 @@
     X(INCOMPATIBLE_SCHEMA, INVALID_REQUEST)                                                                  \
     X(SCHEMA_DENIED, INVALID_REQUEST)                                                                        \
     X(CONTRACT_VIOLATED, INVALID_RECORD)                                                                     \
+    X(ID_REUSED, INVALID_RECORD)                                                                             \
     X(STORAGE_QUOTA_EXCEEDED, POLICY_VIOLATION)                                                              \
     X(MIGRATING, POLICY_VIOLATION)                                                                           \
     X(NOT_PRIMARY, REQUEST_TIMED_OUT)                                                                        \

@@ -90,7 +90,8 @@ struct queue_stats {
     uint64_t inherited_dead_lettered; /* Known only on the leader: `dead_lettered` at its election. */
     /* Deliveries, with repeated ones. OUTCOME_UNSENT takes a delivery back. */
     uint64_t delivered;
-    uint64_t redriven; /* Messages that redrives have taken, including those that are still moving. */
+    uint64_t redriven;   /* Messages that redrives have taken, including those that are still moving. */
+    uint64_t duplicates; /* Dropped by the queue or its topic. They are not part of `published`. */
 
     struct queue_position position; /* Zero in a sum over partitions. */
 

@@ -261,6 +261,9 @@ static void print_counts(const json_t *q)
         display_field("Last error", "%s (at %s)", error[0] != 0 ? error : "the consumer gave no reason",
                       display_time(text, cli_member_integer(q, "last_error_ms")));
     }
+    if (cli_member_integer(q, "duplicates") > 0)
+        display_field("Duplicates", "%s (dropped, because they repeated an id)",
+                      count_of(text, q, "duplicates"));
     if (cli_member_integer(q, "expired") > 0)
         display_field("Expired", "%s", count_of(text, q, "expired"));
     print_totals(q);

@@ -12,6 +12,7 @@ enum { COLUMNS = 5, TEXT_SIZE = 640, ERROR_SIZE = 400, VALUE_MAX = 4096 };
 static const char *readable(const char *word)
 {
     static const char *const words[][2] = {{"dead_lettered", "dead-lettered"},
+                                           {"duplicate_dropped", "a duplicate was dropped"},
                                            {"in_flight", "in-flight"},
                                            {"lease_expired", "the lease expired"},
                                            {"disconnected", "the consumer disconnected"},

@@ -192,6 +192,7 @@ export const Queue = component(({ name }) => {
       ${keyFigure('Published', fmt.rate(queue.rate(q => q.published)))}
       ${keyFigure('Acknowledged', fmt.rate(queue.rate(q => q.acknowledged)))}
       ${keyFigure('Retried', fmt.rate(queue.rate(q => q.retried)))}
+      ${data.duplicates > 0 && keyFigure('Duplicates dropped', fmt.count(data.duplicates))}
       ${data.owner && keyFigure('Owner', data.owner)}
       ${data.managed_by && keyFigure('Managed by', data.managed_by)}
     </dl>

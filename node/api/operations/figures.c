@@ -311,6 +311,7 @@ static void set_queue_figures(json_t *item, const struct inspect_req *described)
     row_set_integer(item, "published", (int64_t)s->published);
     row_set_integer(item, "acknowledged", (int64_t)s->acknowledged);
     row_set_integer(item, "retried", (int64_t)s->retried);
+    row_set_integer(item, "duplicates", (int64_t)s->duplicates);
     row_set_integer(item, "dead_lettered", (int64_t)s->dead_lettered);
     json_object_set_new(item, "removed", describe_removed(s));
     json_object_set_new(item, "totals_estimated", json_boolean(s->has_estimated_totals));

@@ -57,6 +57,7 @@ extern const struct field queue_removed_fields[], queue_timing_fields[];
         INTEGER("delivered", OPTIONAL, "Deliveries since then, with repeated ones."),                        \
         INTEGER("acknowledged", OPTIONAL, "Acknowledged messages since then."),                              \
         INTEGER("retried", OPTIONAL, "Retries since then."),                                                 \
+        INTEGER("duplicates", OPTIONAL, "Duplicates that the queue or its topic has dropped since then."),   \
         INTEGER("dead_lettered", OPTIONAL, "Dead letters since then."),                                      \
         OBJECT("removed", OPTIONAL, queue_removed_fields, "Removed messages since then, by rule."),          \
         BOOLEAN("totals_estimated", OPTIONAL, "True if published and removed contain estimates."),           \

@@ -102,6 +102,7 @@ static const char *decode_message(struct api_call *call, json_t *message, json_t
     publication->needs_priorities =
         json_integer_value(priority) > 0 && api_string(call, "queue", NULL) != NULL;
     publication->has_idempotency_key = idempotency_key != NULL;
+    publication->key_scope = key_scope_of(idempotency_key != NULL ? json_string_value(idempotency_key) : "");
     if (idempotency_key != NULL && !imply_header(message, HEADER_MESSAGE_ID, json_incref(idempotency_key)))
         return "the idempotency key is the message's id, so it must equal the header " HEADER_MESSAGE_ID;
     if (priority != NULL &&

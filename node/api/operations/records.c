@@ -3,10 +3,12 @@
 #include "node/api/conversion.h"
 #include "node/api/operations/topics.h"
 #include "node/base/assert.h"
+#include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/selector/selector.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
+#include "node/service/queue_router/key_locator.h"
 #include "node/service/schemas/text_search.h"
 #include "proto/lost_records.h"
 #include "proto/partitioner.h"
@@ -83,35 +85,82 @@ static struct slice encode_batch(const struct record *r, int64_t producer_id)
     return batch;
 }
 
-/* The choice becomes an argument, so that the leader does not choose again. A repeated idempotency key must
- * select the same partition. */
-static uint32_t choose_partition(struct api_call *call, const struct record *record, int64_t producer_id,
-                                 uint32_t count)
+/* A record on its way to a partition. */
+struct appending {
+    struct api_call *call;
+    struct record record;
+    int64_t producer_id; /* That of its idempotency key, or -1. */
+    uint8_t topic_id[TOPIC_ID_SIZE];
+    struct key_locate_req location;
+    struct produce_call produce;
+};
+
+/* A repeated idempotency key must select the same partition. */
+static uint32_t choose_partition(const struct appending *a, uint32_t count)
 {
-    int64_t index = api_integer(call, "partition", -1);
-    if (index < 0)
-        index = record->key != NULL ? partition_for_key(record->key, record->key_size, count)
-                : producer_id >= 0  ? (uint32_t)(producer_id % count)
-                                    : (uint32_t)(env_random(call->service->env) % count);
-    json_object_set_new(call->arguments, "partition", json_integer(index));
-    return (uint32_t)index;
+    if (a->record.key != NULL)
+        return partition_for_key(a->record.key, a->record.key_size, count);
+    return (uint32_t)((a->producer_id >= 0 ? (uint64_t)a->producer_id : env_random(a->call->service->env)) %
+                      count);
 }
 
-static void append(struct api_call *call, struct partition_id id, struct slice batch)
+/* Routing comes first, so that only the leader charges the quota. */
+static void append(struct appending *a, uint32_t index)
 {
-    struct produce_call *produce = api_allocate(call, sizeof(*produce));
-    partition_call_init(&produce->partition, id);
-    produce->data = call;
-    produce->batch = batch;
-    produce->acks = ACKS_ALL;
-    produce->quota_bytes = batch.size;
-    (void)service_produce(call->session, produce, on_produced);
+    struct api_call *call = a->call;
+    const struct topic_meta *topic =
+        metadata_topic_by_id(cluster_metadata(call->service->cluster), a->topic_id);
+    const uint32_t leader = topic != NULL && index < topic->partition_count
+                                ? view_live_leader(call->service, &topic->partitions[index])
+                                : 0;
+    /* The leader must not choose again. */
+    json_object_set_new(call->arguments, "partition", json_integer(index));
+    if (leader != 0 && leader != call->service->config->node_id) {
+        api_forward_to_leader(call, leader);
+    } else if (api_check_quota(call, QUOTA_PRODUCE)) {
+        struct produce_call *produce = &a->produce;
+        partition_call_init(&produce->partition, partition_id_of(a->topic_id, index));
+        produce->data = call;
+        produce->batch = encode_batch(&a->record, a->producer_id);
+        produce->acks = ACKS_ALL;
+        produce->quota_bytes = produce->batch.size;
+        produce->fingerprint = a->location.rule.fingerprint;
+        produce->has_job_key = a->location.rule.scope == KEY_OF_JOB;
+        (void)service_produce(call->session, produce, on_produced);
+    }
+}
+
+static void on_located(struct key_locate_req *location, int status, const char *text)
+{
+    struct appending *a = container_of(location, struct appending, location);
+    api_on_cancel(a->call, NULL);
+    if (status != 0)
+        api_fail(a->call, status, text);
+    else
+        append(a, location->partition);
+}
+
+static void cancel_locating(struct api_call *call)
+{
+    key_locate_stop(&((struct appending *)call->state)->location);
+    api_fail(call, ERR_CANCELED, NULL);
+}
+
+static void locate(struct appending *a, const struct topic_meta *topic, uint32_t index)
+{
+    id_digest_of_producer(a->producer_id, a->location.digest);
+    a->location.spread = (uint64_t)a->producer_id;
+    a->location.partition = index;
+    a->location.timeout_ms = a->call->timeout_ms;
+    a->location.cb = on_located;
+    key_locate(a->call->service, &a->location, topic, &a->record);
+    api_on_cancel(a->call, cancel_locating);
 }
 
 static void produce_record(struct api_call *call)
 {
-    struct record record;
-    const char *reason = value_to_record(call, call->arguments, &record);
+    struct appending *a = call->state = api_allocate(call, sizeof(*a));
+    const char *reason = value_to_record(call, call->arguments, &a->record);
     if (reason != NULL) {
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
         return;
@@ -120,16 +169,20 @@ static void produce_record(struct api_call *call)
     if (topic == NULL)
         return;
     const char *key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL);
-    int64_t producer_id = key != NULL ? service_producer_id_of_key(call->session, key) : -1;
-    /* Routing comes first, so that only the leader charges the quota. */
+    a->call = call;
+    a->producer_id = key != NULL ? service_producer_id_of_key(call->session, key) : -1;
+    memcpy(a->topic_id, topic->id, TOPIC_ID_SIZE);
+    if (key != NULL)
+        a->location.rule = key_rule_of(call->service, key_scope_of(key), &a->record);
+
+    const int64_t given = api_integer(call, "partition", -1);
     const uint32_t count = (uint32_t)api_integer(call, "partition_count", topic->partition_count);
-    uint32_t index = choose_partition(call, &record, producer_id, count);
-    uint32_t leader =
-        index < topic->partition_count ? view_live_leader(call->service, &topic->partitions[index]) : 0;
-    if (leader != 0 && leader != call->service->config->node_id)
-        api_forward_to_leader(call, leader);
+    const uint32_t index = given >= 0 ? (uint32_t)given : choose_partition(a, count);
+    if (given >= 0 || index >= topic->partition_count ||
+        !key_locate_is_needed(call->service, topic, a->location.rule))
+        append(a, index);
     else if (api_check_quota(call, QUOTA_PRODUCE))
-        append(call, partition_id_of(topic->id, index), encode_batch(&record, producer_id));
+        locate(a, topic, index);
 }
 
 /* ---- fetching ---- */

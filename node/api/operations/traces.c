@@ -14,7 +14,7 @@ static const struct field group_fields[] = {
 static const struct field event_fields[] = {
     STRING("type", REQUIRED,
            "delivered, failed, released, waiting, moving, reopened, acknowledged, dead_lettered, redriven, "
-           "removed, or unknown for a gap."),
+           "removed, duplicate_dropped, or unknown for a gap."),
     INTEGER("time_ms", OPTIONAL | CLUSTER_TIME, "Absent for a gap."),
     INTEGER("delivery", OPTIONAL, "The number of a delivery."),
     STRING("user", OPTIONAL,

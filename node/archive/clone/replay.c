@@ -84,7 +84,7 @@ static int restore_queues(struct replay *r, ProtobufCBinaryData state)
 {
     struct engine_snapshot s;
     if (engine_snapshot_decode(state.data, state.len, &s) != 0 ||
-        recent_ids_restore(&r->recent_ids, s.ids, s.ids_size) != 0)
+        recent_ids_restore(&r->recent_ids, s.ids[ID_OF_MESSAGE].data, s.ids[ID_OF_MESSAGE].size) != 0)
         return ERR_CORRUPT;
     if (r->queue_id == 0)
         return 0;
@@ -165,7 +165,7 @@ static void encode_engine(const struct replay *r, uint64_t queue_id, struct byte
         encode_queue(r, queue_id, &table);
     recent_ids_snapshot(&r->recent_ids, &ids);
     const struct engine_snapshot s = {
-        .table = table.data, .table_size = table.size, .ids = ids.data, .ids_size = ids.size};
+        .table = table.data, .table_size = table.size, .ids[ID_OF_MESSAGE] = {ids.data, ids.size}};
     if (table.size + ids.size > 0)
         engine_snapshot_encode(&s, out);
     bytes_close(&ids);

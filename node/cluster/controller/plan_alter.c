@@ -1,10 +1,12 @@
 /* Plans a change of a topic's settings or of its number of partitions. */
+#include "node/cluster/clock/cluster_time.h"
 #include "node/cluster/controller/plan_internal.h"
 #include "node/cluster/metadata/shares/state_memory.h"
 #include "node/cluster/operations/pending.h"
 #include "node/env/core_count.h"
 #include "node/env/limit_usage.h"
 #include "proto/error.h"
+#include "proto/util/minmax.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -160,6 +162,14 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     plan->alter.reset = request->reset;
     plan->alter.n_add_partitions = after - before;
     plan->alter.add_partitions = plan->record_list;
+    if (metadata_feature_level(cluster_metadata(r->cluster)) >= FEATURE_LEVEL_1_1) {
+        /* Equal times mark the partitions of one growth. */
+        const int64_t added_ms =
+            max_i64(cluster_time_ms(r->cluster), topic->partitions[before - 1].added_ms + 1);
+        for (uint32_t i = 0; i < added.count; i++) {
+            plan->record_list[i]->added_ms = added_ms;
+        }
+    }
     command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALTER_TOPIC;
     command->alter_topic = &plan->alter;
     (void)snprintf(r->summary, sizeof r->summary, "change=alter_topic topic=%s partitions=%" PRIu32,

@@ -293,6 +293,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,
             .offset_floor = records[i]->offset_floor,
             .offset_jump = records[i]->offset_jump,
+            .added_ms = records[i]->added_ms,
         };
         memcpy(partition->replicas, records[i]->replicas,
                records[i]->n_replicas * sizeof *partition->replicas);

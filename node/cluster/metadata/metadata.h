@@ -89,6 +89,7 @@ struct partition_meta {
      * it. */
     int64_t start_offset;
     int64_t offset_floor, offset_jump; /* As in struct topic_meta, after a loss that spared other logs. */
+    int64_t added_ms; /* The cluster time at which the topic has grown by this partition, or 0. */
     uint64_t changed; /* The metadata version of the last change that concerned only this partition, or 0. */
 };
 

@@ -244,6 +244,16 @@ static void add_event(struct story *s, const struct message_event *from)
     s->is_held = from->kind == MESSAGE_DELIVERED;
 }
 
+/* A duplicate is no step of the message's own story, whose events depend on their neighbors. */
+static void insert_duplicate(struct story *s, int64_t time_ms)
+{
+    Flotilla__Trace__Event *e = append(s, "duplicate_dropped", time_ms), **events = s->queue->events;
+    size_t at = s->queue->n_events - 1;
+    for (; at > 0 && events[at - 1]->time_ms > time_ms; at--)
+        events[at] = events[at - 1];
+    events[at] = e;
+}
+
 static bool concerns(const struct message_event *e, int64_t offset, const Flotilla__Trace__Queue *q)
 {
     if (offset < e->first || offset >= e->end)
@@ -277,7 +287,7 @@ static size_t tell(struct story *s, const Flotilla__Trace__Message *m, const str
     s->is_held = false;
     s->end = NULL;
     for (; at < count && all[at].place.log_id == m->log_id && all[at].place.queue_id == q->id; at++)
-        if (concerns(&all[at].event, m->event_offset, q))
+        if (all[at].event.kind != MESSAGE_DUPLICATED && concerns(&all[at].event, m->event_offset, q))
             add_event(s, &all[at].event);
     if (strcmp(q->state, TRACE_UNKNOWN) == 0 && s->end != NULL) {
         q->state = (char *)s->end;
@@ -285,6 +295,9 @@ static size_t tell(struct story *s, const Flotilla__Trace__Message *m, const str
     } else if (q->deliveries > (int64_t)s->deliveries) {
         append(s, TRACE_UNKNOWN, 0);
     }
+    for (size_t i = first; i < at && s->shown <= SHOWN_EVENTS_MAX; i++)
+        if (all[i].event.kind == MESSAGE_DUPLICATED && concerns(&all[i].event, m->event_offset, q))
+            insert_duplicate(s, all[i].event.time_ms);
     return at - first;
 }
 

@@ -47,6 +47,7 @@ struct queue_engine_runtime {
     struct record_budget *records;
     struct queue_transit *transit;
     uint64_t *ranges; /* The sum of queue_table_ranges over the committed tables. The engines update it. */
+    uint64_t *duplicates; /* The engines add those that they drop. May be NULL. */
     struct relocation_limits relocation;
     uint64_t transaction_max_timeout_ms;
     struct forwarding_guard guard; /* For dead letters. */

@@ -1,6 +1,7 @@
 #include "node/queue/dedup/dedup.h"
 
 #include "node/base/assert.h"
+#include "node/cluster/metadata/topic_config.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
@@ -12,11 +13,11 @@
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
-#include <sodium/crypto_generichash_blake2b.h>
 #include <stdlib.h>
 
 enum { TIME_SKEW_MS = 1000 /* An earlier leader's time may be ahead by this much. */ };
 enum { SMALL_CHUNK_IDS = 4 };
+enum { AWAITED_ORIGINALS_MAX = 16384 /* Originals that are rejected never arrive. */ };
 
 struct dedup {
     struct queue_log *log;
@@ -31,9 +32,12 @@ struct dedup {
     struct id_ring proposed; /* The ids of this term's batches that are not applied yet. */
     struct id_ring admitted; /* The new ids of the last screened batch, with their positions in it. */
     struct bytes entry;      /* Their id entry, or empty. */
+    /* The ids that a batch has repeated before they had an offset. The nonce counts the duplicates that are
+     * not reported yet, and the offset is the position in the ring. */
+    struct id_ring awaited;
+    uint32_t awaited_count; /* Of the ids whose nonce is not 0. */
     struct env_timer sweep;
-    dedup_window_fn *window_ms;
-    void *data;
+    struct dedup_owner owner;
     struct fair_hold share; /* See charge_owner. */
 };
 
@@ -87,7 +91,7 @@ static void sweep_later(struct dedup *d)
 static void on_sweep(struct env_timer *timer)
 {
     struct dedup *d = container_of(timer, struct dedup, sweep);
-    struct window w = read_window(d, d->window_ms(d->data, d->ids.kind));
+    struct window w = read_window(d, d->owner.window_ms(d->owner.data, d->ids.kind));
     int64_t latest_ms = latest_ms_of(d, &w);
     uint32_t half = (id_ring_count(&d->ids.stored) + 1) / 2;
     bool frees_half = half > 0 && id_ring_count_until(&d->ids.stored, w.expired_ms, half) == half;
@@ -126,12 +130,10 @@ static void seal_if_due(struct dedup *d)
 
 /* ---- checks ---- */
 
-static struct recent_id id_of(const void *text, size_t size)
+static struct recent_id unknown_id(const unsigned char *digest)
 {
     struct recent_id id = {.offset = -1};
-    unsigned char hash[crypto_generichash_blake2b_BYTES_MIN];
-    crypto_generichash_blake2b(hash, sizeof hash, text, size, NULL, 0);
-    memcpy(id.digest, hash, ID_DIGEST_SIZE);
+    memcpy(id.digest, digest, ID_DIGEST_SIZE);
     return id;
 }
 
@@ -157,6 +159,7 @@ static bool start_search(struct dedup *d, struct dedup_check *check, void (*cb)(
 }
 
 bool dedup_check_start(struct dedup *d, struct dedup_check *check, const struct slice *batch,
+                       const uint64_t *fingerprints, size_t fingerprint_count,
                        void (*cb)(struct id_search *search))
 {
     struct batch_reader reader;
@@ -164,15 +167,29 @@ bool dedup_check_start(struct dedup *d, struct dedup_check *check, const struct 
         return true;
     for (struct record record; batch_reader_next(&reader, &record) == 1;) {
         const struct record_header *header = message_dedup_id(&record);
+        const size_t position = check->has_id.size;
         bytes_put_u8(&check->has_id, header != NULL);
         if (header != NULL) {
-            struct recent_id id = id_of(header->value, header->value_size);
-            const uint64_t nonce = message_id_nonce(&record);
+            struct recent_id id = {.offset = -1};
+            id_digest(header->value, header->value_size, id.digest);
+            const uint64_t nonce = d->ids.kind != ID_OF_MESSAGE && position < fingerprint_count
+                                       ? fingerprints[position]
+                                       : message_id_nonce(&record);
             bytes_append(&check->search.ids, &id, sizeof id);
             bytes_append(&check->nonces, &nonce, sizeof nonce);
         }
     }
     batch_reader_close(&reader);
+    return start_search(d, check, cb);
+}
+
+bool dedup_search_start(struct dedup *d, struct dedup_check *check, const unsigned char *digests,
+                        size_t count, void (*cb)(struct id_search *search))
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct recent_id id = unknown_id(digests + i * ID_DIGEST_SIZE);
+        bytes_append(&check->search.ids, &id, sizeof id);
+    }
     return start_search(d, check, cb);
 }
 
@@ -194,6 +211,7 @@ struct facts {
     int64_t capacity;     /* For new ids. */
     int64_t searched_end; /* See struct dedup_check. */
     bool has_search_failed;
+    bool compares_content;
 };
 
 static int64_t capacity_for(const struct dedup *d, const struct window *w, int32_t record_count)
@@ -225,6 +243,8 @@ static bool find_original(const struct dedup *d, const struct facts *c, struct r
         id->time_ms = chunk != NULL ? min_i64(id->time_ms, chunk->latest_ms) : 0;
     if (!is_in_window(&c->window, id))
         return false;
+    if (id_kind_is_location(d->ids.kind))
+        return true;
     if (env_sabotaged(log->env, SABOTAGE_ID_REMOVED_WITH_RECORD) && is_record_gone(log, id->offset))
         return false;
     /* An only replica may have lost the end of its log, and must then accept those messages again. */
@@ -243,20 +263,77 @@ static int judge_repetition(const struct dedup *d, const struct facts *c, const 
                                              : FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNDECIDED;
 }
 
+/* Brings the result of a search up to date. Returns like dedup_find. */
+static int find(const struct dedup *d, const struct facts *c, struct recent_id *id)
+{
+    if (dedup_is_proposed(d, id->digest) || c->searched_end < recent_ids_sealed_end(&d->ids))
+        return ERR_QUEUE_LOADING;
+    return find_original(d, c, id);
+}
+
+/* Works like find for the ids of another kind that are in memory. Those are the newest, which is enough for
+ * a race. */
+static int find_recent(const struct dedup *d, enum id_kind kind, struct facts c, struct recent_id *id)
+{
+    c.searched_end = INT64_MAX;
+    *id = unknown_id(id->digest);
+    return d->owner.kinds[kind] != NULL ? find(d->owner.kinds[kind], &c, id) : 0;
+}
+
+/* The key of a job is an ordinary id for a router that is below FEATURE_LEVEL_1_1, so the two may have stored
+ * it as different kinds. Returns like find, and sets `holder` to the detection that has the id. */
+static int find_in_any_kind(const struct dedup *d, const struct facts *c, struct recent_id *id,
+                            const struct dedup **holder)
+{
+    int status = find(*holder = d, c, id);
+    for (enum id_kind kind = ID_OF_MESSAGE; kind <= ID_OF_JOB && status == 0; kind++) {
+        if ((kind == ID_OF_JOB) != (d->ids.kind == ID_OF_JOB)) {
+            *holder = d->owner.kinds[kind];
+            status = find_recent(d, kind, *c, id);
+        }
+    }
+    return status;
+}
+
+/* A repetition can overtake its original while the topic grows, and is then sent to another partition.
+ * Returns like find. */
+static int is_sent_elsewhere(const struct dedup *d, const struct facts *c, struct recent_id id,
+                             uint64_t fingerprint)
+{
+    if (d->ids.kind == ID_OF_MESSAGE || env_sabotaged(d->log->env, SABOTAGE_LOCATION_IGNORED))
+        return 0;
+    int status = find_recent(d, id_kind_of_locations(d->ids.kind), *c, &id);
+    return status == 1 ? location_has_content(id.nonce, fingerprint) : status;
+}
+
+static bool is_reused(const struct dedup *d, const struct facts *c, const struct recent_id *original,
+                      uint64_t fingerprint)
+{
+    return c->compares_content && fingerprints_differ(original->nonce, fingerprint) &&
+           !env_sabotaged(d->log->env, SABOTAGE_CONTENT_UNCOMPARED);
+}
+
 /* Judges the record at `position`, whose search had the result `id`. Returns an AppendVerdict or
  * ERR_QUEUE_LOADING. Sets `original` for a duplicate, with an offset as in original.h. */
 static int judge(struct dedup *d, const struct facts *c, struct recent_id id, size_t position, uint64_t nonce,
                  struct recent_id *original)
 {
-    if (id_ring_find(&d->proposed, id.digest) != NULL || c->searched_end < recent_ids_sealed_end(&d->ids))
-        return ERR_QUEUE_LOADING;
-    if (find_original(d, c, &id)) {
+    const struct dedup *holder;
+    int status = find_in_any_kind(d, c, &id, &holder);
+    if (status < 0)
+        return status;
+    if (status == 1) {
         *original = id;
-        return judge_repetition(d, c, &id);
+        return is_reused(d, c, &id, nonce) ? FLOTILLA__APPEND_VERDICT__VERDICT_ID_REUSED
+                                           : judge_repetition(holder, c, &id);
     }
     if (c->has_search_failed)
         return FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED;
+    if ((status = is_sent_elsewhere(d, c, id, nonce)) != 0)
+        return status < 0 ? status : FLOTILLA__APPEND_VERDICT__VERDICT_ID_ELSEWHERE;
     const struct recent_id *earlier = id_ring_find(&d->admitted, id.digest);
+    if (earlier != NULL && is_reused(d, c, earlier, nonce))
+        return FLOTILLA__APPEND_VERDICT__VERDICT_ID_REUSED;
     if (earlier != NULL) {
         *original = *earlier;
         original->offset = original_in_batch((uint64_t)earlier->offset);
@@ -310,8 +387,12 @@ static struct facts begin_batch(struct dedup *d, int64_t window_ms, const struct
 {
     struct window w = read_window(d, window_ms);
     discard_admitted(d);
-    return (struct facts){header, w, capacity_for(d, &w, header->record_count), searched_end,
-                          has_search_failed};
+    return (struct facts){header,
+                          w,
+                          capacity_for(d, &w, header->record_count),
+                          searched_end,
+                          has_search_failed,
+                          .compares_content = d->ids.kind == ID_OF_REQUEST};
 }
 
 static void encode_admitted(struct dedup *d, const struct window *w)
@@ -340,10 +421,115 @@ const struct bytes *dedup_entry(const struct dedup *d)
     return d->entry.size > 0 ? &d->entry : NULL;
 }
 
+bool dedup_is_proposed(const struct dedup *d, const unsigned char *digest)
+{
+    return id_ring_find(&d->proposed, digest) != NULL;
+}
+
+/* ---- reports of duplicates ---- */
+
+static void report_dropped(struct dedup *d, struct bytes *originals)
+{
+    if (originals->size > 0)
+        d->owner.dropped(d->owner.data, (const int64_t *)originals->data, originals->size / sizeof(int64_t));
+    bytes_close(originals);
+}
+
+static void clear_awaited(struct dedup *d)
+{
+    id_ring_clear(&d->awaited);
+    d->awaited_count = 0;
+}
+
+static struct recent_id *find_awaited(const struct dedup *d, const unsigned char *digest)
+{
+    const struct recent_id *found = id_ring_find(&d->awaited, digest);
+    return found != NULL ? id_ring_at(&d->awaited, (uint32_t)found->offset) : NULL;
+}
+
+static void await_original(struct dedup *d, struct recent_id id)
+{
+    if (id_ring_count(&d->awaited) == AWAITED_ORIGINALS_MAX)
+        clear_awaited(d);
+    id.offset = id_ring_count(&d->awaited);
+    id.nonce = 0;
+    if (find_awaited(d, id.digest) == NULL)
+        id_ring_push(&d->awaited, id);
+    d->awaited_count += find_awaited(d, id.digest)->nonce++ == 0;
+}
+
+void dedup_note_verdicts(struct dedup *d, const struct dedup_check *check, const struct screening *s)
+{
+    const struct recent_id *ids = (const struct recent_id *)check->search.ids.data;
+    const int64_t *originals = (const int64_t *)s->originals.data;
+    struct bytes stored = {0};
+    for (size_t i = 0; i < s->verdicts.size; ids += check->has_id.data[i++]) {
+        if (s->verdicts.data[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DEFERRED)
+            break;
+        if (s->verdicts.data[i] != FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
+            continue;
+        if (original_is_in_batch(originals[i]))
+            await_original(d, *ids);
+        else
+            bytes_append(&stored, &originals[i], sizeof *originals);
+    }
+    report_dropped(d, &stored);
+}
+
+static void report_awaited(struct dedup *d, int64_t base_offset)
+{
+    struct bytes originals = {0};
+    for (uint32_t i = 0; i < id_ring_count(&d->admitted) && d->awaited_count > 0; i++) {
+        const struct recent_id *id = id_ring_at(&d->admitted, i);
+        struct recent_id *awaited = find_awaited(d, id->digest);
+        const int64_t offset = base_offset + id->offset;
+        d->awaited_count -= awaited != NULL && awaited->nonce > 0;
+        for (; awaited != NULL && awaited->nonce > 0; awaited->nonce--)
+            bytes_append(&originals, &offset, sizeof offset);
+    }
+    if (d->awaited_count == 0)
+        clear_awaited(d);
+    report_dropped(d, &originals);
+}
+
 void dedup_proposed(struct dedup *d, int64_t base_offset)
 {
     id_ring_push_batch(&d->proposed, &d->admitted, base_offset);
+    if (d->awaited_count > 0)
+        report_awaited(d, base_offset);
     discard_admitted(d);
+}
+
+/* ---- locations ---- */
+
+int dedup_find(const struct dedup *d, int64_t window_ms, const struct dedup_check *check, size_t position,
+               struct recent_id *id)
+{
+    const struct facts c = {.window = read_window(d, window_ms), .searched_end = check->end_offset};
+    *id = ((const struct recent_id *)check->search.ids.data)[position];
+    int status = find(d, &c, id);
+    return status == 0 && check->search.has_failed ? ERR_QUEUE_LOADING : status;
+}
+
+int dedup_add_locations(struct dedup *d, int64_t window_ms, struct id_ring *locations)
+{
+    const struct window w = read_window(d, window_ms);
+    const uint32_t count = id_ring_count(locations), proposed = id_ring_count(&d->proposed);
+    if (capacity_for(d, &w, (int32_t)count) < count) {
+        limit_reached(d->log->env, LIMIT_IDS_IN_MEMORY);
+        fair_hold_deny(&d->share);
+        return ERR_LIMIT_REACHED;
+    }
+    for (uint32_t i = 0; i < count; i++)
+        id_ring_at(locations, i)->time_ms = w.now_ms;
+    struct bytes entry = {0};
+    recent_ids_encode_entry(d->ids.kind, w.expired_ms, latest_ms_of(d, &w), locations, &entry);
+    int status = d->log->ops->propose(d->log, entry.data, entry.size);
+    if (status == 0)
+        id_ring_push_batch(&d->proposed, locations,
+                           proposed > 0 ? id_ring_at(&d->proposed, proposed - 1)->offset + 1 : 0);
+    bytes_close(&entry);
+    return status;
 }
 
 /* ---- idempotency keys ---- */
@@ -363,7 +549,7 @@ static void release_key(struct held_key *k)
 {
     const struct recent_id *id = (const struct recent_id *)k->check.search.ids.data;
     if (k->is_searched)
-        k->req->key = (struct idempotency_search){id->offset, id->time_ms, k->check.end_offset,
+        k->req->key = (struct idempotency_search){id->offset, id->time_ms, id->nonce, k->check.end_offset,
                                                   k->check.search.has_failed};
     list_remove(&k->node);
     dedup_check_close(&k->check);
@@ -375,7 +561,12 @@ static void release_key(struct held_key *k)
 static bool may_release(const struct held_key *k)
 {
     const struct recent_id *id = (const struct recent_id *)k->check.search.ids.data;
-    return k->is_searched && id_ring_find(&k->dedup->proposed, id->digest) == NULL;
+    bool is_proposed = false;
+    for (enum id_kind kind = 0; kind < ID_KINDS; kind++) {
+        const struct dedup *d = k->dedup->owner.kinds[kind];
+        is_proposed |= d != NULL && dedup_is_proposed(d, id->digest);
+    }
+    return k->is_searched && !is_proposed;
 }
 
 static void on_key_searched(struct id_search *search)
@@ -395,24 +586,29 @@ static void hold_key(struct dedup *d, struct produce_req *req, const struct slic
     k->is_searched = start_search(d, &k->check, on_key_searched);
 }
 
-int dedup_admit_key(struct dedup *d, int64_t window_ms, struct produce_req *req,
+int dedup_admit_key(struct dedup *d, int64_t window_ms, bool compares_content, struct produce_req *req,
                     const struct batch_header *header, const struct slice *batch)
 {
-    const struct facts c = begin_batch(d, window_ms, header, req->key.end_offset, req->key.has_failed);
-    uint64_t key = htobe64((uint64_t)header->producer_id);
-    struct recent_id id = id_of(&key, sizeof key), found = id;
-    found.offset = req->key.offset;
-    found.time_ms = req->key.time_ms;
-    switch (judge(d, &c, found, 0, 0, &found)) {
+    struct facts c = begin_batch(d, window_ms, header, req->key.end_offset, req->key.has_failed);
+    c.compares_content &= compares_content;
+    struct recent_id found = {
+        .time_ms = req->key.time_ms, .offset = req->key.offset, .nonce = req->key.nonce};
+    id_digest_of_producer(header->producer_id, found.digest);
+    switch (judge(d, &c, found, 0, req->fingerprint, &found)) {
     case FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED:
         encode_admitted(d, &c.window);
         return 0;
     case FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE:
         req->base_offset = found.offset;
+        d->owner.dropped(d->owner.data, &found.offset, 1);
         return KEY_IS_STORED;
     case ERR_QUEUE_LOADING:
-        hold_key(d, req, batch, id);
+        hold_key(d, req, batch, unknown_id(found.digest));
         return KEY_IS_HELD;
+    case FLOTILLA__APPEND_VERDICT__VERDICT_ID_REUSED:
+        return produce_fail(req, ERR_ID_REUSED, ID_REUSED_TEXT(TOPIC_CONFIG_DEDUP_WINDOW));
+    case FLOTILLA__APPEND_VERDICT__VERDICT_ID_ELSEWHERE:
+        return produce_fail(req, ERR_QUEUE_LOADING, ID_ELSEWHERE_TEXT);
     case FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT:
         return produce_fail(req, ERR_LIMIT_REACHED, "%s", limit_message(d->log->env, LIMIT_IDS_IN_MEMORY));
     default:
@@ -457,9 +653,14 @@ static void note_change(struct dedup *d, bool concerns_index)
         d->index = id_index_create(d->log, &d->ids, d->logger);
     if (d->index != NULL && concerns_index)
         id_index_update(d->index, d->leads);
-    if (d->leads) {
-        env_defer(d->log->env, &d->task, on_task);
-        sweep_later(d);
+    if (!d->leads)
+        return;
+    sweep_later(d);
+    env_defer(d->log->env, &d->task, on_task);
+    for (enum id_kind kind = 0; kind < ID_KINDS; kind++) { /* A held key can wait for an id of any kind. */
+        struct dedup *other = d->owner.kinds[kind];
+        if (other != NULL && !list_empty(&other->held_keys))
+            env_defer(d->log->env, &other->task, on_task);
     }
 }
 
@@ -471,6 +672,10 @@ int dedup_apply_entry(struct dedup *d, uint64_t index, const void *entry, size_t
         return 0;
     size_t chunks_size = d->ids.chunks.size;
     int status = recent_ids_apply_entry(&d->ids, index, entry, size);
+    if (d->leads && !is_chunk && status == 0 && id_kind_is_location(d->ids.kind)) /* The entry is its own. */
+        id_ring_drop_oldest(
+            &d->proposed, id_ring_count(&d->ids.stored) -
+                              id_ring_count_below(&d->ids.stored, (int64_t)index * LOCATIONS_PER_ENTRY_MAX));
     if (is_chunk && !head.is_copy)
         d->is_sealing = false;
     note_change(d, is_chunk || d->ids.chunks.size != chunks_size);
@@ -479,6 +684,8 @@ int dedup_apply_entry(struct dedup *d, uint64_t index, const void *entry, size_t
 
 void dedup_apply_batch(struct dedup *d, uint64_t index, const struct batch_header *header, const void *batch)
 {
+    if (id_kind_is_location(d->ids.kind))
+        return;
     recent_ids_apply_batch(&d->ids, index, header, batch);
     id_ring_drop_oldest(&d->proposed, id_ring_count_below(&d->proposed, batch_next_offset(header)));
     note_change(d, false);
@@ -510,17 +717,18 @@ void dedup_set_leading(struct dedup *d, bool leads)
     env_task_stop(d->log->env, &d->task);
     discard_admitted(d);
     id_ring_clear(&d->proposed);
+    clear_awaited(d);
     while (!list_empty(&d->held_keys)) /* The partition rejects the requests of a past term. */
         release_key(LIST_ITEM(list_first(&d->held_keys), struct held_key, node));
     note_change(d, true);
 }
 
 struct dedup *dedup_create(struct queue_log *log, enum id_kind kind, struct logger *logger,
-                           dedup_window_fn *window_ms, void *data)
+                           struct dedup_owner owner)
 {
     struct dedup *d = memory_alloc(sizeof *d);
-    *d = (struct dedup){.log = log, .logger = logger, .ids.kind = kind, .window_ms = window_ms, .data = data};
-    d->ids.stored.env = d->proposed.env = d->admitted.env = log->env;
+    *d = (struct dedup){.log = log, .logger = logger, .ids.kind = kind, .owner = owner};
+    d->ids.stored.env = d->proposed.env = d->admitted.env = d->awaited.env = log->env;
     list_init(&d->held_keys);
     return d;
 }

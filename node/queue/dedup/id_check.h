@@ -3,16 +3,23 @@
 #ifndef QUEUE_DEDUP_ID_CHECK_H
 #define QUEUE_DEDUP_ID_CHECK_H
 
+#include "node/queue/dedup/idempotency_key.h"
+
 enum id_check {
     ID_CHECK_BY_SETTING, /* The window of the queue or topic applies, if it has one. */
     ID_CHECK_DEMANDED,   /* There is no window, but the message has a duplicate id: see IMPLIED_WINDOW_MS. */
     ID_CHECK_KEY,        /* There is no window, but the id is an idempotency key. */
+    ID_CHECK_JOB,        /* The id is the idempotency key of a job, whatever the window. */
 };
 
-/* The time for which a queue's own log, and a topic, remember an idempotency key. */
-enum { QUEUE_KEY_WINDOW_MS = 5 * 60 * 1000, TOPIC_KEY_WINDOW_MS = 10 * 60 * 1000 };
+/* The values of QueueAppend.dedup_window_ms for the last two, whose window the leader selects. */
+enum { APPEND_WINDOW_OF_KEYS = -1, APPEND_WINDOW_OF_JOBS = -2 };
 
-/* The value of QueueAppend.dedup_window_ms for ID_CHECK_KEY, whose window the leader selects. */
-enum { APPEND_WINDOW_OF_KEYS = -1 };
+/* The errors for VERDICT_ID_REUSED and VERDICT_ID_ELSEWHERE. */
+#define ID_REUSED_TEXT(setting)                                                                              \
+    "the message was not stored, because its id was sent before with another key or body; use a new id, or " \
+    "set " setting " to drop by the id alone"
+#define ID_ELSEWHERE_TEXT                                                                                    \
+    "this message was also sent to another partition; send it again, and let the node select the partition"
 
 #endif

@@ -663,11 +663,11 @@ void id_index_update(struct id_index *x, bool leads)
 
 struct id_index *id_index_create(struct queue_log *log, const struct recent_ids *ids, struct logger *logger)
 {
+    static const char *const suffixes[ID_KINDS] = {".ids", ".keys", ".jobs", ".keys-at", ".jobs-at"};
     struct id_index *x = memory_alloc(sizeof *x);
     *x = (struct id_index){.log = log, .ids = ids, .logger = logger, .building.env = log->env};
     x->directory = (struct id_directory){
-        log->env, memory_dup(log->directory, strlen(log->directory) + 1),
-        ids->kind == ID_OF_MESSAGE ? ".ids" : ".keys",
+        log->env, memory_dup(log->directory, strlen(log->directory) + 1), suffixes[ids->kind],
         (uint32_t)env_threshold(log->env, THRESHOLD_ID_CHUNK, ID_CHUNK_IDS / IDS_PER_BUCKET, ID_RUN_FAN_IN)};
     list_init(&x->waiting);
     list_init(&x->searching);

@@ -3,17 +3,15 @@
 #ifndef QUEUE_DEDUP_ID_RING_H
 #define QUEUE_DEDUP_ID_RING_H
 
+#include "node/queue/dedup/idempotency_key.h"
 #include "proto/bytes.h"
-
-/* Equal digests count as equal ids. Among 2^30 ids, a new one is mistaken with a probability of 2^-66. */
-enum { ID_DIGEST_SIZE = 12 };
 
 struct recent_id {
     unsigned char digest[ID_DIGEST_SIZE];
     uint32_t older;  /* Private. */
     int64_t time_ms; /* The start of its window, or 0 if its transaction has aborted. */
     int64_t offset;
-    uint64_t nonce; /* The message_id_nonce of its record. */
+    uint64_t nonce; /* By its enum id_kind: its record's message_id_nonce or fingerprint, or a location. */
 };
 
 /* A zeroed ring is empty. */

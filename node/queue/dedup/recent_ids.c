@@ -225,6 +225,31 @@ void recent_ids_encode_entry(enum id_kind kind, int64_t expired_ms, int64_t late
     id_ring_encode(announced, id_ring_count(announced), out);
 }
 
+/* The only replica of a partition may have lost entries that its snapshot covers. */
+static void truncate_ids(struct recent_ids *ids, int64_t offset)
+{
+    id_ring_truncate(&ids->stored, offset);
+    truncate_chunks(ids, offset);
+}
+
+static void store_announced(struct recent_ids *ids, int64_t first, int64_t end)
+{
+    id_ring_truncate(&ids->announced, end - first);
+    id_ring_push_batch(&ids->stored, &ids->announced, first);
+    note_times(ids, &ids->announced);
+}
+
+static int store_locations(struct recent_ids *ids, uint64_t index)
+{
+    int64_t end;
+    if (__builtin_mul_overflow(index + 1, LOCATIONS_PER_ENTRY_MAX, &end))
+        return ERR_CORRUPT;
+    truncate_ids(ids, end - LOCATIONS_PER_ENTRY_MAX);
+    store_announced(ids, end - LOCATIONS_PER_ENTRY_MAX, end);
+    discard_announced(ids);
+    return 0;
+}
+
 int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *entry, size_t size)
 {
     struct reader r;
@@ -241,18 +266,7 @@ int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *e
     id_ring_drop_oldest(&ids->stored, id_ring_count_until(&ids->stored, expired_ms, UINT32_MAX));
     expire_chunks(ids, expired_ms);
     limit_times(ids, latest_ms);
-    return 0;
-}
-
-static void store_announced(struct recent_ids *ids, const struct batch_header *header)
-{
-    const struct undecided_ids batch = {header->producer_id, header->producer_epoch, header->base_offset,
-                                        batch_next_offset(header)};
-    id_ring_truncate(&ids->announced, batch.end - batch.first);
-    id_ring_push_batch(&ids->stored, &ids->announced, batch.first);
-    note_times(ids, &ids->announced);
-    if (batch_is_transactional(header))
-        bytes_append(&ids->undecided, &batch, sizeof batch);
+    return id_kind_is_location(kind) ? store_locations(ids, index) : 0;
 }
 
 /* Another leader's barrier would have the index after an id entry whose batch was lost. */
@@ -260,15 +274,18 @@ void recent_ids_apply_batch(struct recent_ids *ids, uint64_t index, const struct
                             const void *batch)
 {
     struct marker marker;
-    /* The only replica of a partition may have lost batches that its snapshot covers. */
-    id_ring_truncate(&ids->stored, header->base_offset);
-    truncate_chunks(ids, header->base_offset);
+    truncate_ids(ids, header->base_offset);
     if (batch_is_marker(header) && marker_decode(batch, header->size, &marker) == 0)
         recent_ids_decide(ids, marker.producer_id, marker.commits);
     if (ids->announced_index == 0)
         return;
-    if (index == ids->announced_index + 1)
-        store_announced(ids, header);
+    if (index == ids->announced_index + 1) {
+        const struct undecided_ids stored = {header->producer_id, header->producer_epoch, header->base_offset,
+                                             batch_next_offset(header)};
+        store_announced(ids, stored.first, stored.end);
+        if (batch_is_transactional(header))
+            bytes_append(&ids->undecided, &stored, sizeof stored);
+    }
     discard_announced(ids);
 }
 

@@ -13,10 +13,30 @@
 #include "node/queue/dedup/id_ring.h"
 #include "proto/batch.h"
 
-/* Each kind has its own state and window. */
-enum id_kind { ID_OF_MESSAGE = 0, ID_OF_REQUEST = 1 /* An idempotency key. */, ID_KINDS };
+/* Each kind has its own state and window. The values are stored, and the last three need FEATURE_LEVEL_1_1.
+ */
+enum id_kind {
+    ID_OF_MESSAGE = 0,
+    ID_OF_REQUEST = 1, /* An idempotency key. */
+    ID_OF_JOB = 2,     /* One with KEY_OF_JOB. */
+    /* The locations of such keys in other partitions. They have no batch, so their entry stores them. In
+     * place of offsets they get numbers, which follow from the entry's index. */
+    ID_OF_REQUEST_LOCATION = 3,
+    ID_OF_JOB_LOCATION = 4,
+    ID_KINDS
+};
 
-enum { ID_CHUNK_IDS = 16384 };
+static inline bool id_kind_is_location(enum id_kind kind)
+{
+    return kind >= ID_OF_REQUEST_LOCATION;
+}
+
+static inline enum id_kind id_kind_of_locations(enum id_kind key_kind)
+{
+    return key_kind == ID_OF_JOB ? ID_OF_JOB_LOCATION : ID_OF_REQUEST_LOCATION;
+}
+
+enum { ID_CHUNK_IDS = 16384, LOCATIONS_PER_ENTRY_MAX = 1024 };
 
 struct id_chunk {
     uint64_t index; /* That of its newest entry. */
@@ -80,7 +100,7 @@ void recent_ids_encode_entry(enum id_kind kind, int64_t expired_ms, int64_t late
                              const struct id_ring *announced, struct bytes *out);
 /* Applies an id entry or a chunk entry. Returns 0 or ERR_CORRUPT. */
 int recent_ids_apply_entry(struct recent_ids *ids, uint64_t index, const void *entry, size_t size);
-/* Applies any data batch or marker. `batch` has `header->size` bytes. */
+/* Applies any data batch or marker, unless the ids are locations. `batch` has `header->size` bytes. */
 void recent_ids_apply_batch(struct recent_ids *ids, uint64_t index, const struct batch_header *header,
                             const void *batch);
 /* Has the effect of a marker. */

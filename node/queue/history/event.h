@@ -23,6 +23,7 @@ enum message_event_kind {
     /* Has the span that sent a message, each time that the queue reads it. Only the export of spans needs
      * it, so it is not part of the history. */
     MESSAGE_SAMPLED = 11,
+    MESSAGE_DUPLICATED = 13, /* A repetition of it was dropped. Needs feature level 2. */
 };
 enum message_arrival { ARRIVAL_PUBLISHED = 0, ARRIVAL_DEAD_LETTER = 1, ARRIVAL_REDRIVEN = 2 };
 enum message_failure {

@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/activity.h"
+#include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/fence.h"
@@ -616,6 +617,19 @@ int64_t leader_dedup_window_ms(const struct leader *l)
 {
     const struct served_queue *q = private_queue(l);
     return q != NULL && q->settings.dedup_window_ms != QUEUE_NO_LIMIT ? q->settings.dedup_window_ms : 0;
+}
+
+void leader_note_duplicates(struct leader *l, const int64_t *originals, size_t count)
+{
+    if (!l->is_primary || env_sabotaged(l->log->env, SABOTAGE_DUPLICATE_UNCOUNTED))
+        return;
+    read_clock(l);
+    for (size_t i = 0; i < l->queues.count; i++) {
+        struct served_queue *q = life_cycle_awaken(l->queues.items[i]);
+        PLAN(q, OPERATION_COUNT, .count = {TOTAL_DUPLICATES, (int64_t)count});
+        recorder_note_duplicates(q, originals, count);
+    }
+    leader_wake(l);
 }
 
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,

@@ -99,6 +99,8 @@ void leader_each_stats(struct leader *l,
 
 /* Returns the `dedup-window` of the queue that owns the log, or 0. */
 int64_t leader_dedup_window_ms(const struct leader *l);
+/* Counts and records the duplicates that the log has dropped, in each of its queues. */
+void leader_note_duplicates(struct leader *l, const int64_t *originals, size_t count);
 /* Decides about each record of a publish. Leaves `screening` empty if it accepts all. Returns 0,
  * ERR_QUEUE_FULL or ERR_QUEUE_LOADING, as QueueAppend in queue_peer.proto describes. */
 int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,

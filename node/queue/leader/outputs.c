@@ -183,6 +183,7 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->attempted = stats->attempted;
     out->redelivered = stats->redelivered;
     out->redriven = stats->redriven;
+    out->duplicates = stats->duplicates;
     out->delivered = stats->delivered;
     out->delivered_end = stats->delivered_end;
     out->settled_end = stats->settled_end;

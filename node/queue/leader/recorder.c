@@ -187,6 +187,12 @@ void recorder_note_unread(struct served_queue *q, int64_t offset)
         q->recorder.traced_end = max_i64(q->recorder.traced_end, offset + 1);
 }
 
+void recorder_note_duplicates(struct served_queue *q, const int64_t *offsets, size_t count)
+{
+    for (size_t i = 0; i < count && is_enabled(q) && plan_has_room_for_events(&q->leader->plan); i++)
+        add(q, &(struct message_event){MESSAGE_DUPLICATED, .first = offsets[i], .end = offsets[i] + 1});
+}
+
 /* ---- leases ---- */
 
 void recorder_note_delivery(struct served_queue *q, const struct range *lease,

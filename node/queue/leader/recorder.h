@@ -17,6 +17,9 @@ void recorder_note_batch(struct served_queue *q, const struct batch_header *head
 void recorder_note_record(struct served_queue *q, int64_t offset, const struct cached_record *record);
 void recorder_note_unread(struct served_queue *q, int64_t offset);
 
+/* Records that a duplicate of each of these messages was dropped. */
+void recorder_note_duplicates(struct served_queue *q, const int64_t *offsets, size_t count);
+
 /* Derives the waits, departures and ends from an operation that has not taken effect yet. */
 void recorder_note_operation(struct served_queue *q, const struct operation *op);
 /* These record what an operation does not show. `kind` is MESSAGE_UNSENT or MESSAGE_RELEASED, and `error` may

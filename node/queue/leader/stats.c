@@ -173,6 +173,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .has_estimated_totals = s->totals[TOTAL_ESTIMATED] > 0 || omits_compacted || omits_removals,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
+        .duplicates = s->totals[TOTAL_DUPLICATES],
         .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
         .inherited_dead_lettered = q->inherited_dead_lettered,
         .expired = s->totals[TOTAL_EXPIRED],

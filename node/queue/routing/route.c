@@ -167,7 +167,14 @@ struct route_target route_to_topic(const struct route_request *r, const struct t
                                  .dedup_window_ms = dedup_window(r, topic->config.dedup_window_ms)};
 }
 
-/* Makes a queue without a window check the id of a message that needs it. */
+static bool has_job_key(const struct route_request *r)
+{
+    return r->key_scope == KEY_OF_JOB && message_header(r->record, HEADER_DEDUP_ID) == NULL &&
+           metadata_feature_level(r->metadata) >= FEATURE_LEVEL_1_1 &&
+           !env_sabotaged(r->env, SABOTAGE_JOB_KEY_COMPARED);
+}
+
+/* Makes a queue check the id of a message that needs it, if it has no window or the id is that of a job. */
 static void imply_window(const struct route_request *r, struct route_target *t)
 {
     const enum queue_storage storage = t->queue->storage;
@@ -176,6 +183,9 @@ static void imply_window(const struct route_request *r, struct route_target *t)
         t->dedup_window_ms = storage == QUEUE_TRANSIENT ? IMPLIED_TRANSIENT_WINDOW_MS : IMPLIED_WINDOW_MS;
         if (storage == QUEUE_STREAM && t->rule == ROUTE_NO_RULE)
             t->rule = ROUTE_DEDUP;
+    } else if (has_job_key(r)) {
+        t->id_check = ID_CHECK_JOB;
+        t->dedup_window_ms = JOB_KEY_WINDOW_MS;
     } else if (r->has_idempotency_key) {
         t->id_check = ID_CHECK_KEY;
         t->dedup_window_ms = storage == QUEUE_STREAM ? TOPIC_KEY_WINDOW_MS : QUEUE_KEY_WINDOW_MS;
@@ -199,7 +209,7 @@ struct route_target route_to_queue(const struct route_request *r, const struct q
                              .is_exchange_delay = is_held,
                              .checks_contract = applies(r, ROUTE_CONTRACT),
                              .dedup_window_ms = dedup_window(r, window_ms)};
-    if (t.dedup_window_ms == 0 && applies(r, ROUTE_DEDUP))
+    if ((t.dedup_window_ms == 0 || has_job_key(r)) && applies(r, ROUTE_DEDUP))
         imply_window(r, &t);
     t.log_id = env_sabotaged(r->env, SABOTAGE_REDRIVEN_TO_TOPIC)
                    ? queue_log_id(r->metadata, q, t.partition)

@@ -75,6 +75,7 @@ struct route_request {
     bool has_delay;                 /* The sender has chosen a delay, even if that is 0. */
     bool needs_dedup;               /* A queue without a window must check the id too. */
     bool has_idempotency_key;       /* As in struct publication. */
+    enum key_scope key_scope;       /* Likewise. */
 };
 
 enum route_verdict {

@@ -1,8 +1,11 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include <string.h>
 
 enum { SNAPSHOT_FORMAT = 1 };
+/* These kinds of ids belong to feature level 1. The others follow at the end, as far as they are used. */
+enum { FIRST_ID_KINDS = 2 };
 
 void state_entry_encode(const struct state_entry *entry, struct bytes *out)
 {
@@ -39,9 +42,14 @@ void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out)
     put_section(out, s->table, s->table_size);
     put_section(out, s->mover, s->mover_size);
     put_section(out, s->tied, s->tied_size);
-    put_section(out, s->ids, s->ids_size);
-    put_section(out, s->keys, s->keys_size);
+    size_t kind = 0, end = SNAPSHOT_ID_KINDS;
+    for (; kind < FIRST_ID_KINDS; kind++)
+        put_section(out, s->ids[kind].data, s->ids[kind].size);
     bytes_put_u64(out, s->tied_index);
+    while (end > kind && s->ids[end - 1].size == 0)
+        end--;
+    for (; kind < end; kind++)
+        put_section(out, s->ids[kind].data, s->ids[kind].size);
 }
 
 static const void *get_section(struct reader *r, size_t *size)
@@ -59,8 +67,12 @@ int engine_snapshot_decode(const void *data, size_t size, struct engine_snapshot
     s->table = get_section(&r, &s->table_size);
     s->mover = get_section(&r, &s->mover_size);
     s->tied = get_section(&r, &s->tied_size);
-    s->ids = get_section(&r, &s->ids_size);
-    s->keys = get_section(&r, &s->keys_size);
+    memset(s->ids, 0, sizeof s->ids);
+    size_t kind = 0;
+    for (; kind < FIRST_ID_KINDS; kind++)
+        s->ids[kind].data = get_section(&r, &s->ids[kind].size);
     s->tied_index = reader_u64(&r);
+    for (; kind < SNAPSHOT_ID_KINDS && reader_left(&r) > 0; kind++)
+        s->ids[kind].data = get_section(&r, &s->ids[kind].size);
     return r.failed || reader_left(&r) > 0 ? ERR_CORRUPT : 0;
 }

@@ -16,14 +16,15 @@ void state_entry_encode(const struct state_entry *entry, struct bytes *out);
 /* The result points into `data`. Returns 0, ERR_CORRUPT or ERR_UNSUPPORTED_VERSION. */
 int state_entry_decode(const void *data, size_t size, struct state_entry *entry);
 
+enum { SNAPSHOT_ID_KINDS = 5 };
 struct engine_snapshot {
     const void *table, *mover, *tied; /* `tied` is an entry that waits for its batch. */
     size_t table_size, mover_size, tied_size;
     uint64_t tied_index;
-    const void *ids; /* See recent_ids_snapshot. */
-    size_t ids_size;
-    const void *keys; /* The same for idempotency keys. */
-    size_t keys_size;
+    struct {
+        const void *data;
+        size_t size;
+    } ids[SNAPSHOT_ID_KINDS]; /* The recent_ids_snapshot of each enum id_kind. */
 };
 
 void engine_snapshot_encode(const struct engine_snapshot *s, struct bytes *out);

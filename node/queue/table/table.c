@@ -391,7 +391,7 @@ struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner
 
 static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
 {
-    if (total >= QUEUE_TOTALS || (total > TOTAL_START && total < TOTAL_REMOVED) ||
+    if (total >= QUEUE_TOTALS || (total > TOTAL_DUPLICATES && total < TOTAL_REMOVED) ||
         (total >= TOTAL_REMOVED + QUEUE_RULES && total < TOTAL_REPORTED))
         return ERR_UNSUPPORTED_VERSION;
     if (count < 0)

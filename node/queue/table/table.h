@@ -49,6 +49,7 @@ enum queue_total {
     TOTAL_ESTIMATED = 10, /* 1 once a total contains an estimate. */
     TOTAL_SEEKS = 11,
     TOTAL_START = 12, /* The offset at which an attached queue has started. 1.0.0-rc.1 has left it at 0. */
+    TOTAL_DUPLICATES = 13, /* Dropped by the log, so they are no messages of the queue. Needs level 2. */
     /* The next two leave room, so that a new total or rule moves no other. */
     TOTAL_REMOVED = 16,  /* Plus an enum queue_rule. */
     TOTAL_REPORTED = 40, /* Likewise: the part that a leader has logged. */

@@ -7,6 +7,7 @@
 #include "node/queue/runtime.h"
 #include "node/service/queue_router/appender.h"
 #include "node/service/queue_router/declines.h"
+#include "node/service/queue_router/key_locator.h"
 #include "node/service/queue_router/name_claims.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/holder.h"
@@ -228,6 +229,7 @@ void queue_router_stop(struct queue_router *r)
     access_remove_observer(&r->access_observer);
     env_task_stop(r->env, &r->definitions_task);
     appenders_stop(r);
+    key_locator_stop(r);
     declines_stop(r);
     commits_stop(r);
     env_timer_stop(r->env, &r->transactions.pause_check);

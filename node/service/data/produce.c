@@ -88,6 +88,8 @@ static void run(struct partition_call *base, struct partition *partition)
     /* A canceled call outlives its session. */
     call->req.user = creators_apply(base->session) ? memory_strdup(base->session->user) : NULL;
     call->req.is_copy = call->is_copy;
+    call->req.fingerprint = call->fingerprint;
+    call->req.has_job_key = call->has_job_key;
     create_checks(call);
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);
 }

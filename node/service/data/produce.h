@@ -23,7 +23,9 @@ struct produce_call {
     const char *transactional_id; /* NULL if there is none. Valid until the callback or a cancellation. */
     bool adds_partition;          /* The producer uses version 2 of the transaction protocol (KIP-890). */
     bool is_copy;                 /* The batch belongs to a migration (proto/kafka/migration.h). */
-    size_t quota_bytes;           /* Bytes to charge to the quota, including protocol overhead. */
+    uint64_t fingerprint;         /* These two are as in struct produce_req. */
+    bool has_job_key;
+    size_t quota_bytes; /* Bytes to charge to the quota, including protocol overhead. */
 
     /* Results. */
     int64_t base_offset;

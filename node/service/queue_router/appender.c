@@ -318,8 +318,10 @@ static struct entry duplicate_entry(struct append_req *req, const Flotilla__Queu
                           index < result->n_original_nonces ? result->original_nonces[index] : 0};
 }
 
-static struct append_outcome rejection_of(struct env *env, const Flotilla__QueueResult *result, size_t index)
+static struct append_outcome rejection_of(const struct outgoing_batch *b, const Flotilla__QueueResult *result,
+                                          size_t index)
 {
+    struct env *env = b->appender->client.router->env;
     static const char *const texts[] = {
         [REJECTED_END] = "the partition does not end at the expected offset",
         [REJECTED_SUBJECT_END] = "the subject does not end at the expected offset",
@@ -340,6 +342,14 @@ static struct append_outcome rejection_of(struct env *env, const Flotilla__Queue
             .status = ERR_LIMIT_REACHED, .text = limit_message(env, LIMIT_IDS_IN_MEMORY), .offset = -1};
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_UNCHECKED)
         return id_unchecked;
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_REUSED)
+        return (struct append_outcome){.status = ERR_ID_REUSED,
+                                       .text = b->is_for_all_queues
+                                                   ? ID_REUSED_TEXT(TOPIC_CONFIG_DEDUP_WINDOW)
+                                                   : ID_REUSED_TEXT("dedup-window"),
+                                       .offset = -1};
+    if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_ELSEWHERE)
+        return (struct append_outcome){.status = ERR_QUEUE_LOADING, .text = ID_ELSEWHERE_TEXT, .offset = -1};
     if (result->verdicts.data[index] == FLOTILLA__APPEND_VERDICT__VERDICT_WAITING_LIMIT)
         return (struct append_outcome){
             .status = ERR_QUEUE_FULL, .text = limit_message(env, LIMIT_WAITING_DEAD_LETTERS), .offset = -1};
@@ -405,8 +415,7 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
             defer(b, i, count);
             break;
         }
-        struct append_outcome rejection =
-            mark_back_pressure(b, rejection_of(b->appender->client.router->env, result, i));
+        struct append_outcome rejection = mark_back_pressure(b, rejection_of(b, result, i));
         rejection.is_dead_letter = result->error == 0;
         if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ID_LIMIT)
             rejection.declined_by = b->appender->queue_id;
@@ -606,7 +615,13 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
     b->append.conditions = (ProtobufCBinaryData){b->conditions.size, b->conditions.data};
     frame.append = &b->append;
     frame.queue_id = a->attached_queue_id;
+    struct bytes fingerprints = {0};
+    for (size_t i = 0; i < b->reqs.count && b->append.dedup_window_ms < 0; i++)
+        bytes_append(&fingerprints, &b->reqs.items[i].req->fingerprint, sizeof(uint64_t));
+    b->append.fingerprints = (uint64_t *)fingerprints.data;
+    b->append.n_fingerprints = fingerprints.size / sizeof(uint64_t);
     log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
+    bytes_close(&fingerprints);
 }
 
 /* A leader that has expired the producer accepts sequence 0 as new. For any other it reports a gap, after
@@ -757,8 +772,9 @@ void appender_add_to(struct appender *a, const struct append_target *target, con
             env_timer_start(r->env, &a->sweep, sweep_interval_ns(a), on_sweep);
     }
     if (target->dedup_window_ms > 0)
-        b->append.dedup_window_ms =
-            target->id_check == ID_CHECK_KEY ? APPEND_WINDOW_OF_KEYS : target->dedup_window_ms;
+        b->append.dedup_window_ms = target->id_check == ID_CHECK_KEY   ? APPEND_WINDOW_OF_KEYS
+                                    : target->id_check == ID_CHECK_JOB ? APPEND_WINDOW_OF_JOBS
+                                                                       : target->dedup_window_ms;
     b->id_check = target->id_check;
     b->is_for_all_queues |= target->is_for_all_queues;
     add_record(b, record, &target->conditions);

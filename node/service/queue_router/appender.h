@@ -32,7 +32,8 @@ struct append_req {
     void (*done)(struct append_req *req, const struct append_outcome *outcome);
     /* Reports that the message waits for disk space or for a stalled leader. If NULL, it fails instead. */
     void (*blocked)(struct append_req *req, const char *reason);
-    bool is_abandoned; /* The owner sets this to allow the appender to give up. */
+    bool is_abandoned;    /* The owner sets this to allow the appender to give up. */
+    uint64_t fingerprint; /* Of a message with an idempotency key, or 0. */
 };
 
 struct subscription;

@@ -51,6 +51,7 @@ struct queue_router {
     struct placer *placer;
     struct id_map fifo_groups;                /* Private to fifo_claim.c. */
     struct appender *appenders;               /* By log id. */
+    struct locator_lane *locator_lanes;       /* Private to key_locator.c. */
     struct decline_counter *decline_counters; /* By queue id. */
     struct log_limit decline_log;
     struct claimed_name *claimed_names; /* By log id and digest. */

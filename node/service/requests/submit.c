@@ -13,6 +13,7 @@
 #include "node/service/requests/requests.h"
 #include "node/session/creators.h"
 #include "proto/util/memory.h"
+#include "proto/util/minmax.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -65,6 +66,11 @@ static void add_header(struct bytes *headers, const char *name, const char *valu
     bytes_append(headers, &header, sizeof(header));
 }
 
+static enum key_scope scope_of(const struct submit_req *req)
+{
+    return key_scope_of(req->idempotency_key != NULL ? req->idempotency_key : "");
+}
+
 static void publish(struct submit_req *req)
 {
     char reply_to[QUEUE_NAME_MAX + 1];
@@ -80,8 +86,12 @@ static void publish(struct submit_req *req)
     if (req->idempotency_key != NULL)
         add_header(&headers, HEADER_MESSAGE_ID, req->address.id);
 
-    struct publication publication = {"", req->queue, .record = req->record, .is_mandatory = true,
-                                      .has_idempotency_key = req->idempotency_key != NULL};
+    struct publication publication = {"",
+                                      req->queue,
+                                      .record = req->record,
+                                      .is_mandatory = true,
+                                      .has_idempotency_key = req->idempotency_key != NULL,
+                                      .key_scope = scope_of(req)};
     publication.record.headers = (const struct record_header *)headers.data;
     publication.record.header_count = headers.size / sizeof(struct record_header);
     const struct publisher_options options = {req->vhost, req->timeout_ms, .data = req,
@@ -98,7 +108,9 @@ static void on_end_read(struct inspect_req *scan, int status)
     if (has_ended(req, status, scan->error->message))
         return;
     struct ticket *ticket = &req->contents;
-    ticket->expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms;
+    /* A later attempt of a job sends a duplicate, and then needs the reply to the original. */
+    ticket->expires_ms = cluster_time_ms(s->cluster) +
+                         max_i64(req->result_ttl_ms, scope_of(req) == KEY_OF_JOB ? JOB_KEY_WINDOW_MS : 0);
     ticket->offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED);
     if (req->idempotency_key != NULL)
         ticket_set_key(ticket, req->idempotency_key);

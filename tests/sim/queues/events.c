@@ -57,6 +57,8 @@ static void check_message(struct queue_model *q, int64_t offset, const struct me
         if (replay_is_unsettled(q, offset))
             replay_fail(q, offset, "is recorded as reopened, but had not ended");
         break;
+    case MESSAGE_DUPLICATED: /* Its message may have any fate. */
+        break;
     case MESSAGE_ENDED:
         expect_end(q, offset, e);
         break;

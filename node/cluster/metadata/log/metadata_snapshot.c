@@ -37,6 +37,7 @@ static void fill_partitions(struct topic_pack *pack, const struct topic_meta *to
         record->start_offset = topic->partitions[i].start_offset;
         record->offset_floor = topic->partitions[i].offset_floor;
         record->offset_jump = topic->partitions[i].offset_jump;
+        record->added_ms = topic->partitions[i].added_ms;
         membership_encode_partition(&topic->partitions[i], record);
         pack->partition_list[i] = record;
     }

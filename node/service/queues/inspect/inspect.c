@@ -215,6 +215,7 @@ static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
     sum->redelivered += part->redelivered;
     sum->delivered += part->delivered;
     sum->redriven += part->redriven;
+    sum->duplicates += part->duplicates;
     sum->is_state_full |= part->is_state_full != 0;
     sum->awaits_bucket |= part->awaits_bucket != 0;
     if (sum->obstacles.move == OBSTACLE_NONE && part->move_obstacle < QUEUE_OBSTACLES) {

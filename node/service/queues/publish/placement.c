@@ -274,7 +274,7 @@ static int place_in_queues(struct placement_attempt *a)
     if (status == 0 && p->targets.size == 0 && a->placement->lacks_held_queue == NULL)
         status = check_untaken(a);
     p->sticky_bytes += a->placement->size;
-    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->targets = (struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
     return status != 0 ? status : attempt_limit_copies(a);
 }
@@ -393,7 +393,7 @@ static int place_result(struct placement_attempt *a)
     status = add_internal_target(a, results_queue_of(a->session->sessions, &address), "result");
     if (status == 0 && address.callback_url[0] != '\0')
         status = add_internal_target(a, callback_queue_of(a->metadata, &address), "callback");
-    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->targets = (struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
     return status;
 }
@@ -430,7 +430,8 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
                                                         .record = &placement->admitted},
                                               .record = &placement->record,
                                               .has_delay = publication->has_delay,
-                                              .has_idempotency_key = publication->has_idempotency_key},
+                                              .has_idempotency_key = publication->has_idempotency_key,
+                                              .key_scope = publication->key_scope},
                                   .placement = placement};
     bytes_clear(&p->contracts);
     int status = attempt_check_message(&a);

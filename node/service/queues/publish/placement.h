@@ -51,10 +51,10 @@ struct placement {
     size_t envelope_bytes;    /* What the envelopes of SNS add to all copies together. */
     uint64_t routing_cost;    /* As in pace.h. It is set after an error too. */
     bool is_reply, is_fanned_out, is_for_subscribers, is_publish_subscribe;
-    bool needs_dedup;                    /* As in struct publication. */
-    bool needs_queue;                    /* The publish fails if all its queues decline the message. */
-    bool is_mandatory;                   /* The publisher copies it from the publication. */
-    const struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
+    bool needs_dedup;              /* As in struct publication. */
+    bool needs_queue;              /* The publish fails if all its queues decline the message. */
+    bool is_mandatory;             /* The publisher copies it from the publication. */
+    struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
     size_t target_count;
     const struct decline *declines; /* The caller has them counted (queue_router/declines.h). */
     size_t decline_count;

@@ -66,6 +66,7 @@ bool publisher_message_is_done(const struct publisher_message *m)
 
 void publisher_message_end_placing(struct publisher_message *m)
 {
+    publisher_forget_locations(m);
     list_remove(&m->held_node);
     if (sm_is(&m->state, PUBLISH_CHECKING))
         sm_move(&m->state, PUBLISH_FAILED_IN_CHECK);
@@ -311,6 +312,7 @@ static void report_message(struct publisher *p, struct publisher_message *m)
 
     if (sm_is_any(&m->state, HELD_STATES))
         publisher_stop_message_waits(p);
+    publisher_forget_locations(m);
     list_remove(&m->node);
     list_remove(&m->held_node);
     async_watch_end(p->router->env, m);

@@ -10,6 +10,7 @@
 #ifndef SERVICE_QUEUES_PUBLISH_PUBLISHER_H
 #define SERVICE_QUEUES_PUBLISH_PUBLISHER_H
 
+#include "node/queue/dedup/idempotency_key.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
 #include "proto/queue/stream_record.h"
@@ -57,8 +58,9 @@ struct publication {
      * An exchange rejects the message, unless it is a FIFO topic. */
     bool needs_dedup;
     /* The message's id is an idempotency key. A queue without dedup-window then drops a repetition too, for
-     * QUEUE_KEY_WINDOW_MS. It has no effect with `topic`. */
+     * QUEUE_KEY_WINDOW_MS, and rejects another content. It has no effect with `topic`. */
     bool has_idempotency_key;
+    enum key_scope key_scope;
     bool needs_priorities;   /* A queue with one level rejects the message. Only for the default exchange. */
     size_t own_header_count; /* The node, and not its client, has written this many of the last headers. */
     /* If true, HEADER_USER is a property of the protocol, so a wrong one fails instead of being removed. */
@@ -75,6 +77,7 @@ struct publish_result {
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION, ERR_INVALID_TOPIC for an internal topic
      *   ERR_CONFLICT          a condition does not hold; `offset` is the actual end, or `message` the id
+     *   ERR_ID_REUSED         at least one queue has another message with this idempotency key
      *   ERR_RESERVED_NAME     the exchange is internal
      *   ERR_INVALID_ARGUMENT  see has_user_property; or a queue excludes the message
      *   ERR_CONTRACT_VIOLATED a target's contract rejects the message, so no target gets it

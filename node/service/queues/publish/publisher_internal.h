@@ -93,6 +93,9 @@ struct publisher_message {
         uint64_t original_nonce;
     } outcome;
 
+    struct id_map locations; /* While it is held: those of its idempotency key, by queue id. */
+    uint32_t pending_locations;
+
     enum claim_role claim_role;
     struct bytes recipients;  /* Of the original. Empty for CLAIM_NONE. */
     struct fifo_claim *claim; /* From its success to the end of the fan-out. Otherwise NULL. */
@@ -138,6 +141,7 @@ struct publisher {
     struct id_map inbox_errors;            /* Why an inbox was refused, by owner, until no message is held. */
     struct fifo_claim *claim;              /* May be NULL. It is for the first held message. */
     bool has_omitted_copy;                 /* publisher_send_original has left out a queue. */
+    size_t pending_locations;              /* The sum of those of its messages. */
     struct {
         struct publisher_message *message; /* NULL unless one waits for memory for its copies. */
         size_t bytes;
@@ -187,9 +191,20 @@ void publisher_stop_waits(struct publisher *p);
 void publisher_place(struct publisher *p, struct publisher_message *m, const struct publication *pub);
 /* Places the held messages until one must wait. */
 void publisher_place_held(struct publisher *p);
-/* Starts a check of the held messages, or places them if none needs one. No wait may be pending. */
+/* Starts the checks of the held messages' contracts and keys, or places them if none needs one. No wait may
+ * be pending. */
 void publisher_check_held(struct publisher *p);
 void publisher_init_placing(struct publisher *p);
+
+/* ---- publisher_keys.c ---- */
+
+/* Starts to locate the idempotency key of a held message in those of its targets that still need it. */
+void publisher_locate_key(struct publisher_message *m, const struct placement *placement);
+/* Redirects the targets to the partitions that know the key. Returns 0, an error that it explains in the
+ * placement, or VERDICT_UNKNOWN if the message must be held for publisher_locate_key or its end. */
+int publisher_apply_locations(struct publisher_message *m, const struct publication *pub,
+                              struct placement *placement);
+void publisher_forget_locations(struct publisher_message *m); /* It ends the pending ones. */
 
 /* ---- publisher_copies.c ---- */
 

@@ -2,9 +2,9 @@
  *
  * A message is held, with the publisher's later messages, while it needs one of these: a routing lease
  * (routing_lease.h), a catch-up with the metadata log because its exchange or topic is unknown, the creation
- * of an inbox or a held queue, a check against a contract (publish_check.h), a turn (pace.h), the claim of
- * its id at a FIFO topic (fifo_claim.h), or memory for its copies. A publisher has at most one such wait. All
- * but the last two serve many messages. */
+ * of an inbox or a held queue, a check of its contract (publish_check.h) and its idempotency key
+ * (publisher_keys.c), a turn (pace.h), the claim of its id at a FIFO topic (fifo_claim.h), or memory for its
+ * copies. A publisher has at most one such wait. All but the last two serve many messages. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
@@ -31,7 +31,7 @@ bool publisher_is_waiting(const struct publisher *p)
 {
     return p->catch_up_sequence != 0 || p->inbox_sequence != 0 || routing_wait_is_pending(&p->lease_wait) ||
            !publish_check_is_empty(&p->check) || pace_is_waiting(&p->pace) || p->claim != NULL ||
-           p->copies_wait.message != NULL;
+           p->copies_wait.message != NULL || p->pending_locations > 0;
 }
 
 void publisher_stop_message_waits(struct publisher *p)
@@ -266,6 +266,8 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
     }
     if (status == 0 && placement.contract_count > 0)
         status = verdict_apply(m->verdict, p->router->service, &placement);
+    if (status == 0)
+        status = publisher_apply_locations(m, pub, &placement);
     if (status == VERDICT_UNKNOWN) {
         publisher_report_soon(p);
         return false;
@@ -439,6 +441,8 @@ void publisher_check_held(struct publisher *p)
             publish_check_add(&p->check, m, &placement);
             sm_move(&m->state, PUBLISH_CHECKING);
         }
+        if (status == 0)
+            publisher_locate_key(m, &placement);
         work += 1 + placement.target_count;
         if (work >= CHECK_WORK_MAX || p->unpaid_cost > PACE_ITERATION_COST)
             break;

@@ -134,11 +134,11 @@ TEST(test_idle_log_frees_expired_ids_once_its_metadata_is_current)
     assert_publish("a", "d");
     rig_define(r, 1, ""); /* The implied window applies. */
     rig_run(r, DEDUP_SWEEP_MS + 5);
-    assert_int_not_equal(snapshot_of(2, &bytes).ids_size, 0);
+    assert_int_not_equal(snapshot_of(2, &bytes).ids[ID_OF_MESSAGE].size, 0);
     bytes_clear(&bytes);
     rig_define(r, 1, "dedup-window=1s");
     rig_run(r, DEDUP_SWEEP_MS + 5);
-    assert_int_equal(snapshot_of(2, &bytes).ids_size, 0);
+    assert_int_equal(snapshot_of(2, &bytes).ids[ID_OF_MESSAGE].size, 0);
     bytes_close(&bytes);
 }
 
@@ -152,7 +152,7 @@ TEST(test_id_from_the_future_lasts_for_one_more_window)
     rig_run(r, WINDOW_MS);
     assert_publish("a", "d");
     rig_run(r, 2 * DEDUP_SWEEP_MS);
-    assert_int_equal(snapshot_of(2, &bytes).ids_size, 0);
+    assert_int_equal(snapshot_of(2, &bytes).ids[ID_OF_MESSAGE].size, 0);
     bytes_close(&bytes);
 }
 
@@ -162,8 +162,9 @@ TEST(test_truncated_snapshot_is_corrupt)
     struct recent_ids ids = {0};
     assert_publish("a b", "stored");
     struct engine_snapshot s = snapshot_of(1, &bytes);
-    for (size_t size = 1; size <= s.ids_size; size++)
-        assert_int_equal(recent_ids_restore(&ids, s.ids, size), size < s.ids_size ? ERR_CORRUPT : 0);
+    for (size_t size = 1; size <= s.ids[ID_OF_MESSAGE].size; size++)
+        assert_int_equal(recent_ids_restore(&ids, s.ids[ID_OF_MESSAGE].data, size),
+                         size < s.ids[ID_OF_MESSAGE].size ? ERR_CORRUPT : 0);
     assert_int_equal(id_ring_at(&ids.stored, 1)->offset, 2);
     recent_ids_clear(&ids);
     bytes_close(&bytes);
