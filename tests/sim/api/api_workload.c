@@ -168,7 +168,7 @@ struct api_workload *api_workload_create(struct sim_cluster *cluster, struct wor
     *w = (struct api_workload){cluster, workload, .next_observer = cluster->observer};
     for (unsigned i = 0; i < CALLERS; i++)
         w->callers[i] = (struct caller){cluster, .owner = w};
-    w->keys = key_client_create(&w->callers[KEY_CALLER], workload->history);
+    w->keys = key_client_create(&w->callers[KEY_CALLER], workload->history, workload->replicas);
     w->leases = lease_clients_create(&w->callers[FIRST_LEASE_CALLER], workload->history);
     if (checks_names)
         w->names = name_clients_create(&w->callers[FIRST_NAME_CALLER], workload);
