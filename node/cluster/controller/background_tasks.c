@@ -3,16 +3,14 @@
  * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/peers/peers.h"
-#include "node/cluster/upgrade/automatic.h"
 #include "node/cluster/upgrade/feature_levels.h"
-#include "node/cluster/upgrade/upgrade.h"
 #include "proto/bytes.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Time that a new cluster waits for all of its nodes before it places __consumer_offsets without them. */
+/* Time that a new cluster waits for all of its nodes before it continues without them. */
 static const uint64_t bootstrap_wait_ns = 5000 * NS_PER_MS;
 
 struct task {
@@ -111,24 +109,59 @@ static bool knows_layout(const struct cluster *c)
     return true;
 }
 
+static bool may_wait_for_founders(const struct cluster *c)
+{
+    return env_now_ns(cluster_env(c)) - controller_state_of(c)->since_ns < bootstrap_wait_ns;
+}
+
+/* Returns the highest level that no node is known to lack. `*is_certain` is false if a node is unreachable.
+ */
+static uint32_t founding_level(const struct cluster *c, bool *is_certain)
+{
+    uint32_t level = cluster_self_node(c)->max_feature_level;
+    *is_certain = true;
+    for (unsigned i = 0; i < cluster_peer_count(c); i++) {
+        uint32_t id = peers_of(c)->entries[i].id;
+        uint32_t running = cluster_node_max_feature_level(c, id);
+        const Flotilla__NodeRecord *node = metadata_node(cluster_metadata(c), id);
+        *is_certain = *is_certain && running != 0;
+        if (running != 0 && running < level) {
+            level = running;
+        }
+        if (node != NULL && node->max_feature_level != 0 && node->max_feature_level < level) {
+            level = node->max_feature_level;
+        }
+    }
+    return level;
+}
+
+/* Raises the level of a new cluster, and returns true once it has the level of its founders. Such a cluster
+ * has no version to return to, so its nodes need not prepare first (upgrade.h), and a late founder cannot
+ * keep it at a level that lacks the current guarantees. That founder is rejected if its version is older. */
+static bool reach_founding_level(struct cluster *c)
+{
+    bool is_certain;
+    Flotilla__RaiseFeatureLevel body = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
+    body.level = founding_level(c, &is_certain);
+    if (body.level <= metadata_feature_level(cluster_metadata(c))) {
+        return true;
+    }
+    if ((is_certain || !may_wait_for_founders(c)) && !controller_state_of(c)->is_raising_level) {
+        controller_propose_task(c, METADATA_COMMAND(RAISE_FEATURE_LEVEL, .raise_feature_level = &body),
+                                &controller_state_of(c)->is_raising_level);
+    }
+    return false;
+}
+
 static void create_offsets_topic(struct cluster *c)
 {
     struct controller *controller = controller_state_of(c);
-    if (controller->is_creating_offsets || controller->is_placing ||
-        metadata_topic(cluster_metadata(c), OFFSETS_TOPIC) != NULL) {
+    if (controller->is_creating_offsets || controller->is_placing) {
         return;
     }
-    bool may_wait = env_now_ns(cluster_env(c)) - controller->since_ns < bootstrap_wait_ns;
     /* Being reachable is not enough: if the first controller crashes, a node that has stored nothing is
      * treated as wiped, and a partition with a majority of wiped replicas needs manual recovery. */
-    if (!(controller_all_in_sync(c) && knows_layout(c)) && may_wait) {
-        return;
-    }
-    /* No node is ready without the topic, so the first clients find the level that the founders support. */
-    if (may_wait) {
-        cluster_upgrade_automatically(c, cluster_available_feature_level(c));
-    }
-    if (upgrades_of(c)->is_automatic) {
+    if (!(controller_all_in_sync(c) && knows_layout(c)) && may_wait_for_founders(c)) {
         return;
     }
     struct plan plan = {0};
@@ -154,10 +187,14 @@ void controller_step(struct cluster *c)
     if (controller->since_ns == 0) {
         controller->since_ns = env_now_ns(cluster_env(c));
     }
+    /* No node is ready without the topic, so a ready cluster has its level. */
+    bool needs_topic = metadata_topic(cluster_metadata(c), OFFSETS_TOPIC) == NULL && reach_founding_level(c);
     register_peers(c);
     admit_step(c);
     if (controller_knows_all_nodes(c)) {
-        create_offsets_topic(c);
+        if (needs_topic) {
+            create_offsets_topic(c);
+        }
         controller_place_next(c);
     }
 }

@@ -16,6 +16,7 @@ struct controller {
     bool is_placing;     /* A placement request is proposed but not yet applied. */
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
     bool is_registering; /* A command that registers a founder is in flight. */
+    bool is_raising_level;
     bool is_creating_offsets;
     bool is_activating; /* A command that makes a joining node active is in flight. */
     uint64_t joins_total;

@@ -1,5 +1,5 @@
-/* The upgrade of a cluster that has nothing to roll back to: it is new, or it needs the level to read the
- * archive that it restores or follows (decision 65). */
+/* The upgrade of a cluster that needs a level to read the archive that it restores or follows (decision 65).
+ */
 #ifndef CLUSTER_UPGRADE_AUTOMATIC_H
 #define CLUSTER_UPGRADE_AUTOMATIC_H
 

@@ -6,9 +6,9 @@
  * coordinate an upgrade; an interrupted one is simply run again. Preparing cannot be undone, so it starts
  * only after every node has responded to a probe.
  *
- * Invariant: every data directory is prepared for at least the cluster's level. The exception is a directory
- * that was replaced after the upgrade. Its node prepares when it loads the metadata; until then, its peers
- * reject it if its binary is too old. */
+ * Invariant: every data directory is prepared for at least the cluster's level. The exceptions are the
+ * directories of a new cluster, and one that was replaced after the upgrade. Such a node prepares when it
+ * loads the metadata; until then, its peers reject it if its binary is too old. */
 #ifndef CLUSTER_UPGRADE_H
 #define CLUSTER_UPGRADE_H
 

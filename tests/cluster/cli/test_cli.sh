@@ -157,9 +157,9 @@ expect 0 '"members":\[\]' flotilla group members solo --json
 expect 0 'deleted solo' flotilla group delete solo
 expect 1 'no group solo.*group list' flotilla group describe solo
 
-expect 0 'already at feature level 1' flotilla cluster upgrade
-expect 0 '"previous_feature_level":1,"feature_level":1' flotilla cluster upgrade --dry-run --json
-expect 0 '"max_feature_level":1.*"feature_level":1' flotilla cluster status --json
+expect 0 'already at feature level 2' flotilla cluster upgrade
+expect 0 '"previous_feature_level":2,"feature_level":2' flotilla cluster upgrade --dry-run --json
+expect 0 '"max_feature_level":2.*"feature_level":2' flotilla cluster status --json
 expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
 expect 0 '"settings":\{"log.roll.ms":"86400000"\},"overridden":\[[^]]*"log.roll.ms"' flotilla cluster config get log.roll.ms --json
 expect 0 'segment.ms +1d +cluster' flotilla topic describe orders

@@ -1,7 +1,7 @@
 /* The event loop of the simulated environment: virtual time, hosts and their processes. */
+#include "tests/sim/env/env_sim.h"
 #include "node/base/assert.h"
 #include "proto/util/memory.h"
-#include "tests/sim/env/env_sim.h"
 #include "tests/sim/env/env_sim_internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -499,8 +499,8 @@ static void process_end(struct sim_host *host, bool silent)
 
 static bool has_killed_process;
 
-/* LeakSanitizer calls this function before it checks. A killed process cannot free its memory, and that memory
- * looks like any other leak. */
+/* LeakSanitizer calls this function before it checks. A killed process cannot free its memory, and that
+ * memory looks like any other leak. */
 int __lsan_is_turned_off(void);
 int __lsan_is_turned_off(void)
 {
@@ -666,6 +666,7 @@ struct env *sim_host_add_loop(struct sim_host *host)
     struct env *env = &process_create(host)->env;
     env->sabotage = host->process->env.sabotage;
     env->small_thresholds = host->process->env.small_thresholds;
+    env->max_feature_level = host->process->env.max_feature_level;
     return env;
 }
 

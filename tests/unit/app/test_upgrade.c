@@ -122,8 +122,8 @@ static bool reports_incomplete_upgrade(const struct local_nodes *cluster, unsign
     return false;
 }
 
-/* Founds a cluster whose first `next_count` nodes run the next version. */
-static struct local_nodes *found_cluster(unsigned next_count)
+/* Starts empty nodes, of which the first `next_count` run the next version. */
+static struct local_nodes *start_founders(unsigned next_count)
 {
     static struct local_nodes cluster;
     local_nodes_start_simulated(&cluster, unit_seed(), NODES);
@@ -134,8 +134,14 @@ static struct local_nodes *found_cluster(unsigned next_count)
         local_nodes_env(&cluster, i)->max_feature_level = i < next_count ? NEXT : CURRENT;
         local_nodes_start_node(&cluster, i);
     }
-    AWAIT(&cluster, is_settled(&cluster));
     return &cluster;
+}
+
+static struct local_nodes *found_cluster(unsigned next_count)
+{
+    struct local_nodes *cluster = start_founders(next_count);
+    AWAIT(cluster, is_settled(cluster));
+    return cluster;
 }
 
 static int set_up_new(void **state)
@@ -177,6 +183,76 @@ TEST_WITH(test_new_cluster_has_queues_although_one_node_stops_at_the_first_elect
 TEST_WITH(test_new_cluster_is_ready_at_the_level_that_all_founders_support, NULL, local_nodes_tear_down)
 {
     assert_levels(*state = found_cluster(NODES), NEXT);
+}
+
+static unsigned founders_cores;
+
+static void set_cores(struct node_config *config)
+{
+    config->cores = founders_cores;
+}
+
+TEST_WITH(test_new_cluster_has_the_highest_level_with_any_number_of_nodes_and_cores, NULL, NULL)
+{
+    static struct local_nodes cluster;
+    for (unsigned count = 1; count <= NODES; count++) {
+        for (founders_cores = 1; founders_cores <= 2; founders_cores++) {
+            local_nodes_open_simulated(&cluster, unit_seed(), count, set_cores);
+            assert_int_equal(metadata_feature_level(metadata_of(&cluster, 0)), NEXT);
+            local_nodes_close(&cluster);
+        }
+    }
+}
+
+/* Returns a cluster that has become ready without its last founder. That one has the older version, and has
+ * died at the first election, before it could register. */
+static struct local_nodes *found_without_last_node(unsigned next_count)
+{
+    struct local_nodes *cluster = start_founders(next_count);
+    char reason[256];
+    while (cluster_controller(cluster_of(cluster, 0)) == 0)
+        sim_run_for(cluster->sim, NS_PER_MS / 100);
+    local_nodes_kill_node(cluster, OLD);
+    AWAIT(cluster, cluster_ready(cluster_of(cluster, 0), reason, sizeof reason));
+    return cluster;
+}
+
+TEST_WITH(test_new_cluster_rises_without_a_late_founder_and_rejects_its_older_version, NULL,
+          local_nodes_tear_down)
+{
+    struct local_nodes *cluster = *state = found_without_last_node(OLD);
+    char reason[256];
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), NEXT);
+    sim_host_restart(cluster->hosts[OLD])->max_feature_level = CURRENT;
+    local_nodes_start_node(cluster, OLD);
+    sim_run_for(cluster->sim, 3 * NS_PER_S);
+    assert_false(cluster_ready(cluster_of(cluster, OLD), reason, sizeof reason));
+    assert_non_null(strstr(reason, "needs feature level"));
+    restart_with_max_level(cluster, OLD, NEXT);
+    assert_levels(cluster, NEXT);
+}
+
+TEST_WITH(test_new_cluster_keeps_the_level_of_an_older_founder_while_another_is_late, NULL,
+          local_nodes_tear_down)
+{
+    struct local_nodes *cluster = *state = found_without_last_node(1);
+    assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), CURRENT);
+}
+
+TEST_WITH(test_cluster_of_the_first_level_keeps_its_topics_in_an_upgrade, NULL, local_nodes_tear_down)
+{
+    static struct local_nodes cluster;
+    struct client c;
+    uint8_t id[16];
+    founders_cores = 2;
+    local_nodes_open_at_level(*state = &cluster, unit_seed(), NODES, FEATURE_LEVEL_MIN, set_cores);
+    local_nodes_connect(&cluster, 0, &c);
+    create_topic(&c, "orders", 1, NODES, id);
+    client_close(&c);
+    assert_levels(&cluster, FEATURE_LEVEL_MIN);
+    local_nodes_upgrade(&cluster);
+    assert_levels(&cluster, CURRENT);
+    assert_non_null(metadata_topic(metadata_of(&cluster, 0), "orders"));
 }
 
 /* ---- the upgrade ---- */

@@ -152,7 +152,7 @@ struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
     (void)rpc;
-    assert_int_equal(levels.min, FEATURE_LEVEL_MIN);
+    assert_int_equal(levels.min, FEATURE_LEVEL_MAX);
 }
 
 void rpc_set_cluster_level(struct rpc *rpc, uint32_t level)

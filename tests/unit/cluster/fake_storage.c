@@ -129,10 +129,10 @@ void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req
 uint32_t data_dir_feature_level(const struct data_dir *dir)
 {
     (void)dir;
-    return FEATURE_LEVEL_MIN;
+    return FEATURE_LEVEL_MAX;
 }
 
-/* The feature level never changes here. tests/unit/app/test_upgrade.c covers upgrades. */
+/* The directories already have the highest level. tests/unit/app/test_upgrade.c covers upgrades. */
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
                                   void (*cb)(struct data_dir_level_req *req, int status))
 {

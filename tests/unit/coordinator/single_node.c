@@ -10,6 +10,7 @@
 #include "node/cluster/role/role.h"
 #include "node/env/linux/production.h"
 #include "proto/util/memory.h"
+#include "tests/unit/new_metadata.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -116,7 +117,7 @@ const struct metadata *cluster_metadata(const struct cluster *c)
 {
     static struct metadata *empty;
     (void)c;
-    return empty != NULL ? empty : (empty = metadata_create());
+    return empty != NULL ? empty : (empty = new_metadata());
 }
 
 uint32_t cluster_self(const struct cluster *c)

@@ -11,6 +11,7 @@
 
 #include "node/cluster/role/role.h"
 #include "proto/util/memory.h"
+#include "tests/unit/new_metadata.h"
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -510,7 +511,7 @@ const struct metadata *cluster_metadata(const struct cluster *c)
     static struct metadata *empty;
     (void)c;
     if (empty == NULL)
-        empty = metadata_create();
+        empty = new_metadata();
     return empty;
 }
 

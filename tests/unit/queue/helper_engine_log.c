@@ -7,6 +7,7 @@
 #include "node/queue/records/record_cache.h"
 #include "proto/marker.h"
 #include "proto/util/memory.h"
+#include "tests/unit/new_metadata.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -554,7 +555,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     struct rig *r = memory_zalloc(sizeof(*r));
     r->sim = sim_create(seed);
     r->env = sim_host_env(sim_host_create(r->sim, "node"));
-    r->metadata = metadata_create();
+    r->metadata = new_metadata();
     r->runtime = (struct queue_engine_runtime){.data = r,
                                                .records = record_budget_create(CACHE_BYTES),
                                                .transit = &r->transit,

@@ -192,7 +192,9 @@ TEST(test_ping_carries_status)
 TEST(test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level)
 {
     struct nodes *s = *state;
+    rpc_set_feature_levels(s->node[2].rpc, (struct feature_range){1, 1});
     rpc_set_feature_levels(s->node[3].rpc, (struct feature_range){1, 2});
+    sim_link_reset(s->node[1].host, s->node[2].host);
     sim_link_reset(s->node[1].host, s->node[3].host);
     run_ms(s, 1000);
     assert_int_equal(rpc_peer_max_feature_level(s->node[1].rpc, 2), 1);

@@ -168,6 +168,8 @@ void local_nodes_connect_core(const struct local_nodes *cluster, unsigned index,
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 {
     struct error error = {0};
+    if (cluster->level != 0)
+        local_nodes_env(cluster, index)->max_feature_level = cluster->level;
     if (cluster->configs[index].cores > 1 || cluster->processes[index].cluster != NULL)
         start_host(cluster, index);
     else if (node_start(local_nodes_env(cluster, index), &cluster->configs[index], &cluster->nodes[index],
@@ -283,13 +285,13 @@ static void open_real(struct local_nodes *cluster, unsigned count, const char *c
     wait_for_controller(cluster);
 }
 
-static void start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+static void start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count, uint32_t level,
                             const char *const *users, void (*adjust)(struct node_config *config))
 {
     static const uint16_t ports[LOCAL_NODES_CAPACITY] = {9292, 9292, 9292, 9292, 9292};
     static const char *const names[LOCAL_NODES_CAPACITY] = {"n1", "n2", "n3", "n4", "n5"};
-    *cluster =
-        (struct local_nodes){.sim = sim_create(seed), .count = count, .directory = "/nodes", .users = users};
+    *cluster = (struct local_nodes){
+        .sim = sim_create(seed), .count = count, .level = level, .directory = "/nodes", .users = users};
     for (unsigned i = 0; i < count; i++) {
         cluster->hosts[i] = sim_host_create(cluster->sim, names[i]);
         assert_int_equal(env_dir_create(local_nodes_env(cluster, i), cluster->directory), 0);
@@ -298,17 +300,17 @@ static void start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned
     start_all(cluster, ports, adjust);
 }
 
-static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count, uint32_t level,
                            const char *const *users, void (*adjust)(struct node_config *config))
 {
-    start_simulated(cluster, seed, count, users, adjust);
+    start_simulated(cluster, seed, count, level, users, adjust);
     wait_for_controller(cluster);
     local_nodes_await_cores(cluster);
 }
 
 void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count)
 {
-    start_simulated(cluster, seed, count, NULL, NULL);
+    start_simulated(cluster, seed, count, 0, NULL, NULL);
 }
 
 void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))
@@ -319,7 +321,54 @@ void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust
 void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
                                 void (*adjust)(struct node_config *config))
 {
-    open_simulated(cluster, seed, count, NULL, adjust);
+    open_simulated(cluster, seed, count, 0, NULL, adjust);
+}
+
+void local_nodes_open_at_level(struct local_nodes *cluster, uint64_t seed, unsigned count, uint32_t level,
+                               void (*adjust)(struct node_config *config))
+{
+    open_simulated(cluster, seed, count, level, NULL, adjust);
+}
+
+static bool all_support_level(void *data)
+{
+    const struct local_nodes *cluster = data;
+    char reason[256];
+    for (unsigned i = 0; i < cluster->count; i++)
+        if (!cluster_ready(cluster->nodes[i]->cluster, reason, sizeof reason))
+            return false;
+    return cluster_available_feature_level(cluster->nodes[0]->cluster) == cluster->level;
+}
+
+static bool all_have_level(void *data)
+{
+    const struct local_nodes *cluster = data;
+    for (unsigned i = 0; i < cluster->count; i++) {
+        for (unsigned core = 0; core < LOCAL_NODES_CORES_MAX; core++) {
+            const struct node *n = core == 0 ? cluster->nodes[i] : cluster->cores[i][core];
+            if (n != NULL && metadata_feature_level(cluster_metadata(n->cluster)) < cluster->level)
+                return false;
+        }
+    }
+    return true;
+}
+
+void local_nodes_upgrade(struct local_nodes *cluster)
+{
+    struct client c;
+    json_t *result;
+    cluster->level = FEATURE_LEVEL_MAX;
+    for (unsigned i = 0; i < cluster->count; i++) {
+        local_nodes_stop_node(cluster, i, true);
+        local_nodes_start_node(cluster, i);
+    }
+    run_until(cluster->env, all_support_level, cluster, READY_MS);
+    local_nodes_connect(cluster, 0, &c);
+    if (client_run(&c, &result, "upgradeCluster", "{}") != 0)
+        fail_msg("upgrade: %s", c.message);
+    json_decref(result);
+    client_close(&c);
+    run_until(cluster->env, all_have_level, cluster, READY_MS);
 }
 
 void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, unsigned count,
@@ -328,7 +377,7 @@ void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, uns
     if (seed == 0)
         open_real(cluster, count, users, adjust);
     else
-        open_simulated(cluster, seed, count, users, adjust);
+        open_simulated(cluster, seed, count, 0, users, adjust);
 }
 
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index)

@@ -37,6 +37,7 @@ struct local_nodes {
     struct local_host processes[LOCAL_NODES_CAPACITY];
     struct node *cores[LOCAL_NODES_CAPACITY][LOCAL_NODES_CORES_MAX]; /* The running cores of each host. */
     unsigned stopped;
+    uint32_t level; /* If not 0, the highest feature level of the nodes that start. */
     char directory[64];
     const char *const *users; /* NULL unless the cluster was opened with users. */
 };
@@ -47,6 +48,12 @@ void local_nodes_open(struct local_nodes *cluster, unsigned count,
                       void (*adjust)(struct node_config *config));
 void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
                                 void (*adjust)(struct node_config *config));
+/* Works like local_nodes_open_simulated, with nodes of the version whose highest feature level is `level`. */
+void local_nodes_open_at_level(struct local_nodes *cluster, uint64_t seed, unsigned count, uint32_t level,
+                               void (*adjust)(struct node_config *config));
+/* Restarts each node of such a cluster into this version, and raises the level on all of them. That ends the
+ * clients' connections. */
+void local_nodes_upgrade(struct local_nodes *cluster);
 /* Starts simulated nodes, and returns before they have formed a cluster. */
 void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count);
 /* Starts nodes that enforce access control, unless `adjust` changes that. The users are LOCAL_NODES_ADMIN and

@@ -4,6 +4,7 @@
 
 #include "node/cluster/metadata/queues/policies.h"
 #include "proto/util/memory.h"
+#include "tests/unit/new_metadata.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -364,7 +365,7 @@ void world_bind_with(struct world *w, const char *exchange, const char *queue, c
 struct world *world_start(uint64_t seed)
 {
     struct world *w = memory_zalloc(sizeof(*w));
-    w->metadata = metadata_create();
+    w->metadata = new_metadata();
     prng_init(&w->prng, seed);
     list_init(&w->frames);
     Flotilla__NodeRecord node = RECORD(NodeRecord, node_record, .id = NODE, .peer_address = "node:1");
