@@ -161,7 +161,6 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
 
 static struct env *prepare_loop(struct sim_node *n, struct env *env)
 {
-    env->max_feature_level = sim_host_env(n->host)->max_feature_level;
     if (n->cluster->options.tiny_limits != NULL) {
         tiny_limits_apply(n->cluster->options.tiny_limits, env);
         answers_watch(n, env);
@@ -176,7 +175,7 @@ static void prepare_process(struct sim_node *n)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
     env->small_thresholds = n->cluster->small_thresholds;
-    env->max_feature_level = n->has_next ? CLUSTER_NEXT_LEVEL : FEATURE_LEVEL_MAX;
+    env->max_feature_level = n->has_next ? cluster_next_level(n->cluster) : n->cluster->options.level;
     prepare_loop(n, env);
     n->incarnation++;
     if (n->config.security.access_control == ACCESS_ENFORCE)
@@ -414,6 +413,7 @@ static void init_without_nodes(struct sim_cluster *c, struct sim *sim,
     memset(c, 0, sizeof(*c));
     c->sim = sim;
     c->options = *options;
+    c->options.level = options->level != 0 ? options->level : FEATURE_LEVEL_MAX;
     c->founders = options->count;
     c->counters = counters;
     c->sabotage = options->sabotage;
@@ -450,6 +450,7 @@ void cluster_bootstrap_again(struct sim_cluster *c, unsigned count)
     c->founders = c->options.count = count;
     c->options.replace_delay_ms = 0;
     c->is_successor = true;
+    c->was_founded_older = false;
     start_founders(c);
 }
 

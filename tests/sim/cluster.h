@@ -24,7 +24,6 @@
 
 enum {
     CLUSTER_MAX_FOUNDERS = 7,
-    CLUSTER_NEXT_LEVEL = FEATURE_LEVEL_MAX + 1, /* That of the next version (tests/next). */
     CLUSTER_NATS_PORT = 4222,
     CLUSTER_AMQP_PORT = 5672,
     CLUSTER_PULSAR_PORT = 6650,
@@ -128,6 +127,7 @@ struct sim_cluster_options {
     struct sim_bucket *bucket;    /* NULL if the cluster has no backup. */
     uint64_t archive_interval_ms, archive_window_ms;
     uint64_t remote_cache_bytes; /* 0 keeps the default. */
+    uint32_t level;              /* The feature level of the first version. 0 means FEATURE_LEVEL_MAX. */
     bool has_upgrade;            /* See faults/rolling_upgrade.h. The program must link next_version. */
     bool installs_next;          /* If true, new hosts have the next version. */
 };
@@ -135,6 +135,7 @@ struct sim_cluster_options {
 struct sim_cluster {
     bool has_accepted_hole; /* A partition then skips a few offsets. */
     bool has_stepped_clock; /* A node that restarts after that may think that an erasure is due. */
+    bool was_founded_older; /* It has been ready below its next level. See checkers/level_checks.h. */
     struct sim *sim;
     struct sim_cluster_options options;
     unsigned founders;
@@ -161,6 +162,24 @@ static inline struct sim_node *cluster_node(const struct sim_cluster *c, uint32_
 static inline bool cluster_has_cores(const struct sim_cluster *c)
 {
     return c->options.cores > 1;
+}
+
+/* Returns the level of the version that an upgrade installs. Above FEATURE_LEVEL_MAX, that is tests/next. */
+static inline uint32_t cluster_next_level(const struct sim_cluster *c)
+{
+    return c->options.level + 1;
+}
+
+/* Returns true if the whole run has at least this feature level, so that the level's guarantees hold. */
+static inline bool cluster_always_has_level(const struct sim_cluster *c, uint32_t level)
+{
+    return c->options.level >= level;
+}
+
+/* Returns true if the run has this feature level, or may reach it in an upgrade. */
+static inline bool cluster_may_have_level(const struct sim_cluster *c, uint32_t level)
+{
+    return c->options.level + c->options.has_upgrade >= level;
 }
 
 /* Returns the port that a node advertises on an "outside" listener whose ports begin at `base`. */

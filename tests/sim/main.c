@@ -23,6 +23,7 @@ static const char help[] =
     "Overrides for choices that the seed normally makes:\n"
     "  --nodes 3|5|7      number of nodes\n"
     "  --cores 1..3       cores with which each node starts (default: several in an eighth of the seeds)\n"
+    "  --level N          feature level before any upgrade (default: a lower one in a quarter of the seeds)\n"
     "  --clients 1..4     number of client machines\n"
     "  --members 0..6     number of native consumer group members\n"
     "  --kafka            add Kafka clients to every run (default: even seeds only)\n"
@@ -109,6 +110,8 @@ static bool parse_number(struct command *c, const char *name, uint64_t number)
         o->run.nodes = (unsigned)number;
     else if (strcmp(name, "--cores") == 0 && number <= CLUSTER_MAX_CORES)
         o->run.cores = (unsigned)number;
+    else if (strcmp(name, "--level") == 0 && number <= FEATURE_LEVEL_MAX)
+        o->run.level = (uint32_t)number;
     else if (strcmp(name, "--clients") == 0 && number <= WORKLOAD_MACHINES)
         o->run.clients = (unsigned)number;
     else if (strcmp(name, "--members") == 0 && number <= MEMBERS_MAX)

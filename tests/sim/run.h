@@ -23,6 +23,7 @@ struct run_options {
     uint64_t seed;
     unsigned nodes;      /* Number of hosts, or 0 to derive it from the seed. */
     unsigned cores;      /* Number of cores with which each host starts, or 0 to derive it from the seed. */
+    uint32_t level;      /* The feature level before any upgrade, or 0 to derive it from the seed. */
     uint64_t faults;     /* The allowed faults, as a mask of 1 << enum fault. */
     unsigned guards_off; /* The guards to disable, as a mask of enum consensus_guard. */
     enum sabotage sabotage; /* The deliberate bug to enable. */
@@ -48,7 +49,7 @@ struct run_options {
     bool has_only_exchanges; /* If true, the exchange workload replaces those that the seed would select. */
     bool has_only_groups;    /* Likewise for the trial of consumer groups. */
     bool has_corruption;     /* If true, the run corrupts all nodes, or ends with a trial of a loss. */
-    bool has_tiny_limits; /* See faults/tiny_limits.h. */
+    bool has_tiny_limits;    /* See faults/tiny_limits.h. */
     bool judges_pauses; /* If true, every kind of client runs under one long fault (faults/single_fault.h). */
     bool verbose;       /* If true, a timeline of faults and log messages is written to stderr. */
 };

@@ -201,6 +201,8 @@ void suite_print_replay(const struct run_options *o)
         printf(" --nodes %u", o->nodes);
     if (o->cores != 0)
         printf(" --cores %u", o->cores);
+    if (o->level != 0)
+        printf(" --level %" PRIu32, o->level);
     if (o->clients != 0)
         printf(" --clients %u", o->clients);
     if (o->members != 0)

@@ -277,7 +277,7 @@ static bool has_recorded_next(struct sim_cluster *c)
         for (unsigned i = 0; i < c->count; i++) {
             const Flotilla__NodeRecord *record =
                 metadata_node(cluster_metadata(n->node->cluster), c->nodes[i].id);
-            if (record == NULL || record->max_feature_level < CLUSTER_NEXT_LEVEL)
+            if (record == NULL || record->max_feature_level < cluster_next_level(c))
                 return false;
         }
     }
@@ -345,8 +345,8 @@ bool site_replace(struct run *r, const struct site_plan *plan)
     if (!is_ordered || !await_switch(&s, plan) || !await_convergence(&s))
         return false;
     counters_add(r->counters, "levels_raised_for_restore",
-                 s.has_older_level &&
-                     metadata_feature_level(cluster_newest_metadata(&r->cluster)) == CLUSTER_NEXT_LEVEL);
+                 s.has_older_level && metadata_feature_level(cluster_newest_metadata(&r->cluster)) ==
+                                          cluster_next_level(&r->cluster));
     counters_add(r->counters,
                  plan->is_planned   ? "switchovers"
                  : plan->is_standby ? "promotions"

@@ -6,19 +6,21 @@
 
 static bool is_raised(const struct sim_node *n)
 {
-    return metadata_feature_level(cluster_metadata(n->node->cluster)) == CLUSTER_NEXT_LEVEL;
+    return metadata_feature_level(cluster_metadata(n->node->cluster)) == cluster_next_level(n->cluster);
 }
 
 static bool is_prepared(const struct sim_node *n)
 {
-    return data_dir_feature_level(n->node->data_dir) == CLUSTER_NEXT_LEVEL;
+    return data_dir_feature_level(n->node->data_dir) == cluster_next_level(n->cluster);
 }
 
-/* A directory that is newer than the upgrade records the level only after loading the metadata. */
+/* A directory that is newer than the upgrade, or belongs to a cluster that began at the next level, records
+ * the level only after loading the metadata. */
 static bool predates_upgrade(const struct sim_node *n)
 {
     const struct sim_cluster *c = n->cluster;
-    if (!cluster_node_is_member(n) || n->first_core->id > c->founders || n->first_core->wipe_count > 0)
+    if (!c->was_founded_older || !cluster_node_is_member(n) || n->first_core->id > c->founders ||
+        n->first_core->wipe_count > 0)
         return false;
     bool has_fixed_cores = c->options.replace_delay_ms == 0 && !c->options.installs_next;
     return n == n->first_core || has_fixed_cores;
@@ -31,7 +33,7 @@ static void check_usage(const struct sim_node *n, struct history *history)
         history_fail(history, "node %u has applied a command above the cluster's feature level", n->id);
     if (!is_raised(n) && usage.greetings_sent > 0)
         history_fail(history, "node %u has sent a frame above the cluster's feature level", n->id);
-    if (env_max_feature_level(n->node->env) < CLUSTER_NEXT_LEVEL &&
+    if (env_max_feature_level(n->node->env) < cluster_next_level(n->cluster) &&
         (is_raised(n) || is_prepared(n) || usage.greetings_received > 0))
         history_fail(history, "the next feature level has reached node %u, which runs the older version",
                      n->id);
@@ -41,7 +43,7 @@ static void check_links(const struct sim_node *n, struct history *history)
 {
     CLUSTER_FOR_EACH_NODE (peer, n->cluster)
         if (rpc_peer_is_up(n->node->rpc, peer->id) &&
-            rpc_peer_max_feature_level(n->node->rpc, peer->id) < CLUSTER_NEXT_LEVEL)
+            rpc_peer_max_feature_level(n->node->rpc, peer->id) < cluster_next_level(n->cluster))
             history_fail(history, "node %u has prepared for the next level, but accepts the older node %u",
                          n->id, peer->id);
 }
@@ -55,6 +57,8 @@ void level_checks_step(struct sim_cluster *c, struct history *history)
             continue;
         check_usage(n, history);
         has_risen |= is_raised(n);
+        c->was_founded_older |=
+            !is_raised(n) && metadata_founding_id(cluster_metadata(n->node->cluster)) != 0;
         if (is_prepared(n))
             check_links(n, history);
         else if (predates_upgrade(n))
@@ -72,8 +76,9 @@ bool level_checks_settled(const struct sim_cluster *c, char *why, size_t why_siz
         if (!cluster_node_is_up(n) || !cluster_node_is_member(n) || !is_raised(n))
             continue;
         struct next_usage usage = next_usage_of(n->node);
-        if (!is_prepared(n) || !usage.has_marked ||
-            (usage.greetings_received == 0 && cluster_peer_count(n->node->cluster) > 1)) {
+        bool has_used =
+            usage.has_marked && (usage.greetings_received > 0 || cluster_peer_count(n->node->cluster) == 1);
+        if (!is_prepared(n) || (cluster_next_level(c) > FEATURE_LEVEL_MAX && !has_used)) {
             snprintf(why, why_size, "node %u does not use the next feature level", n->id);
             return false;
         }

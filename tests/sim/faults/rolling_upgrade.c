@@ -22,7 +22,7 @@ static void note(struct nemesis *n, const char *event, const struct sim_node *v)
 static bool is_raised(const struct nemesis *n)
 {
     const struct metadata *m = cluster_newest_metadata(n->cluster);
-    return m != NULL && metadata_feature_level(m) == CLUSTER_NEXT_LEVEL;
+    return m != NULL && metadata_feature_level(m) == cluster_next_level(n->cluster);
 }
 
 /* Returns a random host with that version, or NULL. */

@@ -1,4 +1,4 @@
-/* An operator who upgrades the cluster to the next version (tests/next) between the other faults. It restarts
+/* An operator who upgrades the cluster to the next feature level between the other faults. It restarts
  * hosts into the newer or the older version, and tries to raise the feature level. It also makes mistakes: it
  * tries too early, and rolls a host back between the two phases or after them. */
 #ifndef SIM_FAULTS_ROLLING_UPGRADE_H

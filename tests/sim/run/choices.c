@@ -472,7 +472,7 @@ void run_choose_cores(const struct run_options *o, struct sim_cluster_options *c
 }
 
 /* By default, a fifth of the runs that may restart nodes have an upgrade. An eighth of those begin with the
- * next version. */
+ * next version. Two upgrades in three, and an eighth of the other runs, begin below the highest level. */
 void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options *cluster)
 {
     unsigned choice = FIRST_OTHER_CHOICE + 16; /* Beyond those of choose_for_tiny_limits. */
@@ -481,6 +481,11 @@ void run_choose_upgrade(const struct run_options *o, struct sim_cluster_options 
         o->scenario == SCENARIO_UPGRADE ||
         (is_plain && (o->faults & FAULT_BIT(FAULT_ROLLING_RESTART)) != 0 && one_run_in(o, 5, choice));
     cluster->installs_next = cluster->has_upgrade && one_run_in(o, 8, choice + 1);
+    unsigned level_choice = FIRST_OTHER_CHOICE + 30;
+    bool is_lower = cluster->has_upgrade ? !one_run_in(o, 3, level_choice) : one_run_in(o, 8, level_choice);
+    cluster->level = o->level;
+    if (o->level == 0 && o->sabotage == SABOTAGE_NONE && is_lower)
+        cluster->level = FEATURE_LEVEL_MIN + (uint32_t)(o->seed % (FEATURE_LEVEL_MAX - FEATURE_LEVEL_MIN));
 }
 
 /* Adjusts the settings to a deliberate bug that most of them would hide. */
