@@ -7,4 +7,5 @@ wrap_functions(golden_driver batch_control_decode batch_header_decode env_dir_re
 set(driver -- ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:golden_driver>)
 test(golden/data NEEDS golden_driver COMMAND data/run check ${driver})
 test(golden/writer LONG NEEDS golden_driver COMMAND data/run rehearse ${driver})
+test(golden/writer_previous LONG NEEDS golden_driver COMMAND data/run restrain ${driver})
 test(golden/sabotage LONG NEEDS golden_driver COMMAND data/run sabotage ${driver})

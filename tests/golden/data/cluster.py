@@ -101,6 +101,11 @@ class Cluster:
             raise Failure("\n".join([f"the driver has ended with status {self.process.wait()}:", *self.log()[-5:]]))
         return json.loads(line)
 
+    @property
+    def level(self) -> int:
+        """The highest feature level of the nodes, and thus the level of a new cluster."""
+        return self.run("feature_level")
+
     def log(self):
         self.log_file.seek(0)
         return self.log_file.read().splitlines()

@@ -107,6 +107,7 @@ static json_t *run_start(json_t *arguments)
     if (config->archive.url[0] != '\0')
         sim_bucket_configure(&config->archive);
     env->small_thresholds = threshold_mask(json_object_get(arguments, "small_thresholds"));
+    env->max_feature_level = nodes.level;
     if (node_must_join(env, config)) {
         struct node_join *join;
         check(node_join_start(env, config, &join, on_joined, &join, &error), error.message);
@@ -297,7 +298,7 @@ static json_t *run_report(json_t *arguments)
 static json_t *run_feature_level(json_t *arguments)
 {
     (void)arguments;
-    return json_integer(FEATURE_LEVEL_MAX);
+    return json_integer(nodes.level);
 }
 
 static json_t *run_command(json_t *request)
@@ -335,9 +336,10 @@ static json_t *run_command(json_t *request)
 
 int main(int argc, char **argv)
 {
-    check(argc != 2, "usage: golden_driver SEED");
+    check(argc != 2 && argc != 3, "usage: golden_driver [HIGHEST_FEATURE_LEVEL] SEED");
     setenv("CMOCKA_TEST_ABORT", "1", 1); /* Outside a test, cmocka would exit without its message. */
-    nodes.sim = sim_create(strtoull(argv[1], NULL, 10));
+    nodes.sim = sim_create(strtoull(argv[argc - 1], NULL, 10));
+    nodes.level = argc == 3 ? (uint32_t)strtoul(argv[1], NULL, 10) : FEATURE_LEVEL_MAX;
     bucket = sim_bucket_create();
     sim_bucket_set_origin(bucket, sim_bucket_create());
     for (; nodes.count < LOCAL_NODES_CAPACITY; nodes.count++) {

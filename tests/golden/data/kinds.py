@@ -1,9 +1,12 @@
 """Lists the kinds of stored state from the tables that define them, and finds those that no golden set has."""
+import dataclasses
 import fnmatch
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 from golden.data.cluster import SOURCE
+from golden.data.sets import Case
 
 # observer.c reports the numbers of these enums.
 ENUMS = {"batch_control_type": "proto/batch.h", "batch_state_kind": "proto/batch.h", "batch_attribute": "proto/batch.h",
@@ -11,6 +14,7 @@ ENUMS = {"batch_control_type": "proto/batch.h", "batch_state_kind": "proto/batch
          "operation_type": "node/queue/table/operation.h", "move_operation": "node/queue/move/move_table.c",
          "file_kind": "node/base/file_format.h"}
 ABSENT = Path(__file__).with_name("absent.txt")
+UNRELEASED = ABSENT.with_name("unreleased.txt")
 
 
 def enum_members():
@@ -48,17 +52,45 @@ def file_kind(path):
     return max((kind for kind in FILES if fnmatch.fnmatchcase(path, kind) and kind.count("/") == path.count("/")), key=len, default=None)
 
 
-def problems(cases, reports):
-    members = enum_members()
-    found = {members.get(kind, kind) for report in reports for kind in report["kinds"]}
-    for case in cases:
+def listed(path: Path) -> set[str]:
+    return set(re.sub("#.*", "", path.read_text()).split())
+
+
+@dataclasses.dataclass
+class Census:
+    """The kinds that some cases have, and the Protobuf fields that exist."""
+    found: set[str] = dataclasses.field(default_factory=set)
+    fields: set[str] = dataclasses.field(default_factory=set)
+    is_complete: bool = True  # False if a case has failed before its report.
+
+    def add(self, case: Case, report: dict | None) -> Iterator[str]:
+        self.is_complete &= report is not None
+        if report is not None:
+            members = enum_members()
+            self.found |= {members.get(kind, kind) for kind in report["kinds"]}
+            self.fields |= set(report["fields"])
         for path, content in case.files.items():
-            found.add(kind := file_kind(path))
-            if kind is None and content is not None and re.match(r"n\d/data/|bucket/", path):
+            if kind := file_kind(path):
+                self.found.add(kind)
+            elif content is not None and re.match(r"n\d/data/|bucket/", path):
                 yield f"the reference pages do not list the file {path}"
-    missing = {*FILES, *members.values(), *(field for report in reports for field in report["fields"])} - found
-    excused = set(re.sub("#.*", "", ABSENT.read_text()).split())
-    for kind in sorted(missing - excused):
-        yield f"no golden set has {kind}: add it to history.py and write the set of the next release, or give a reason in {ABSENT.name}"
-    for kind in sorted(excused - missing):
-        yield f"remove {kind} from {ABSENT.name}, because it is in a golden set or does not exist"
+
+
+def released_problems(census: Census) -> Iterator[str]:
+    """Requires that the sets of the releases have every kind that no list names."""
+    missing = {*FILES, *enum_members().values(), *census.fields} - census.found
+    for kind in sorted(missing - listed(ABSENT) - listed(UNRELEASED)):
+        yield f"no golden set has {kind}: add it to history.py and {UNRELEASED.name}, or give a reason in {ABSENT.name}"
+    for path in ABSENT, UNRELEASED:
+        for kind in sorted(listed(path) - missing):
+            yield f"remove {kind} from {path.name}, because it is in a golden set or does not exist"
+
+
+def new_problems(census: Census, is_released_level: bool) -> Iterator[str]:
+    """Requires that a new set has all unreleased kinds, or none of them if it has the feature level of a release."""
+    if is_released_level:
+        for kind in sorted(listed(UNRELEASED) & census.found):
+            yield f"nodes have stored {kind} below its feature level"
+    else:
+        for kind in sorted(listed(UNRELEASED) - census.found):
+            yield f"a new set lacks {kind}, which {UNRELEASED.name} lists: add it to history.py"

@@ -23,7 +23,7 @@ VOLATILE = re.compile(r"""\.(
 )$""", re.X)
 
 # The releases that have a set, oldest first, with their feature levels.
-RELEASES = {"1.0.0-rc.1": 1, "1.0.0-rc.2": 1}
+RELEASES = {"1.0.0-rc.1": 1, "1.0.0": 1}
 SUFFIX = ".tar.xz"
 OUTDATED = {"1.0.0-rc.1": ("data/groups/*/*.trace",)}  # See Case.outdated.
 
