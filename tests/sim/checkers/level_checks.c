@@ -1,6 +1,10 @@
 /* Compares what each node stores, sends and receives with the feature levels; see level_checks.h. */
 #include "tests/sim/checkers/level_checks.h"
 #include "node/env/thresholds.h"
+#include "node/queue/dedup/recent_ids.h"
+#include "node/queue/history/event.h"
+#include "node/queue/table/state_entry.h"
+#include "node/queue/table/table.h"
 #include "tests/next/next.h"
 #include <stdio.h>
 
@@ -68,6 +72,48 @@ void level_checks_step(struct sim_cluster *c, struct history *history)
         history_fail(history,
                      "the feature level has risen, but the older version can open the data of node %u",
                      unprepared->id);
+}
+
+/* ---- the content of state entries ---- */
+
+static bool is_operation_of_level_1(const struct operation *op)
+{
+    switch (op->type) {
+    case OPERATION_COUNT:
+        return op->count.total <= TOTAL_START || op->count.total >= TOTAL_REMOVED;
+    case OPERATION_EVENT:
+        return message_event_kind_of(op->event.data, op->event.size) <= MESSAGE_SAMPLED;
+    default:
+        return op->type < OPERATION_EVENT;
+    }
+}
+
+static bool is_entry_of_level_1(const void *data, size_t size)
+{
+    struct state_entry entry;
+    struct operation op;
+    struct reader r;
+    enum id_kind kind = recent_ids_kind_of(data, size);
+    if (kind != ID_KINDS)
+        return kind <= ID_OF_REQUEST;
+    if (state_entry_decode(data, size, &entry) != 0)
+        return true; /* The node rejects it at any level. */
+    reader_init(&r, entry.table_operations, entry.table_size);
+    while (reader_left(&r) > 0 && operation_decode(&r, &op) == 0)
+        if (!is_operation_of_level_1(&op))
+            return false;
+    return true;
+}
+
+void level_checks_state_entry(const struct sim_node *n, struct history *history, const void *entry,
+                              size_t size)
+{
+    if (cluster_always_has_level(n->cluster, FEATURE_LEVEL_1_1) || n->node == NULL || size == 0)
+        return;
+    bool allows_1_0 =
+        env_max_feature_level(n->node->env) < FEATURE_LEVEL_1_1 || (!is_prepared(n) && predates_upgrade(n));
+    if (allows_1_0 && !is_entry_of_level_1(entry, size))
+        history_fail(history, "node %u applies a state entry above the cluster's feature level", n->id);
 }
 
 bool level_checks_settled(const struct sim_cluster *c, char *why, size_t why_size)

@@ -13,6 +13,7 @@
 #include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "proto/util/memory.h"
+#include "tests/sim/checkers/level_checks.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -149,6 +150,7 @@ static int on_state_applied(void *data, uint64_t index, const void *entry, size_
     const struct log_tap *t = data;
     if (is_checking(t))
         replay_apply_state(t->model, index, entry, size);
+    level_checks_state_entry(t->runtime->node, t->runtime->verifier->history, entry, size);
     struct state_entry decoded;
     bool is_tied = state_entry_decode(entry, size, &decoded) == 0 && decoded.is_tied;
     uint32_t before = is_tied ? table_digest(t) : 0;
