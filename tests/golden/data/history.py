@@ -232,6 +232,19 @@ def producers(c):
 
 
 @part
+def located_keys(c):
+    """Idempotency keys of messages and of jobs, whose records' key leads many of them away from their own partition."""
+    create_topic(c, "located", partitions=2)
+    create_queue(c, "repeated")
+    requests = [probe("http", "POST", "/v1/topics/located/records", {"key": "k", "value": "keyed"}, {"Idempotency-Key": f"{scope}key-{i}"})
+                for scope in ("", "flotilla-job:") for i in range(20)]
+    repeated = probe("http", "POST", "/v1/queues/repeated/messages", {"value": "once"}, {"Idempotency-Key": "repeated"})
+    for request in *requests, repeated, repeated:
+        ask(c, request)
+    return [requests[0], requests[-1], call("listOffsets", topic="located"), call("getQueue", queue="repeated")]
+
+
+@part
 def transactions(c):
     create_topic(c, "transactions")
     ask(c, transact(c, "transactions", "committed", commits=True))
@@ -273,6 +286,16 @@ def groups(c):
         c.wait(600)
     return [call("listGroups"), *(call("getGroup", group=name) for name in ("prüfer", "retained", "classic", "consumer", "native")),
             probe("kafka", "OffsetFetch", 7, "group_id=prüfer topics=null"), probe("kafka", "Heartbeat", 3, classic)]
+
+
+@part
+def overtaken_group(c):
+    create_topic(c, "overtaken")
+    for value in "read", "missed", "kept":
+        c.call("produceRecord", topic="overtaken", value=value)
+    c.call("resetGroup", group="overtaken", topic="overtaken", offset=1)
+    c.call("trimTopic", topic="overtaken", partition=0, offset=2)
+    return [call("getGroup", group="overtaken")]
 
 
 @part

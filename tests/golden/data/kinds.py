@@ -12,7 +12,8 @@ from golden.data.sets import Case
 ENUMS = {"batch_control_type": "proto/batch.h", "batch_state_kind": "proto/batch.h", "batch_attribute": "proto/batch.h",
          "batch_codec": "proto/batch.h", "journal_record_type": "node/storage/journal/journal_format.h",
          "operation_type": "node/queue/table/operation.h", "move_operation": "node/queue/move/move_table.c",
-         "file_kind": "node/base/file_format.h"}
+         "file_kind": "node/base/file_format.h", "id_kind": "node/queue/dedup/recent_ids.h",
+         "message_event_kind": "node/queue/history/event.h"}
 ABSENT = Path(__file__).with_name("absent.txt")
 UNRELEASED = ABSENT.with_name("unreleased.txt")
 

@@ -1,5 +1,7 @@
 #include "tests/golden/data/observer.h"
 #include "node/base/file_format.h"
+#include "node/queue/dedup/recent_ids.h"
+#include "node/queue/history/event.h"
 #include "node/queue/move/move_table.h"
 #include "node/queue/table/operation.h"
 #include "node/storage/format.h"
@@ -202,8 +204,12 @@ WRAP(int, batch_control_decode, const void *data, size_t size, struct batch_cont
     int rv = __real_batch_control_decode(data, size, control);
     if (rv == 0)
         note_number("batch_control_type", control->type, data, size);
-    if (rv == 0 && control->type == BATCH_CONTROL_STATE && control->payload_size > 0)
+    if (rv == 0 && control->type == BATCH_CONTROL_STATE && control->payload_size > 0) {
         note_number("batch_state_kind", control->payload[0], data, size);
+        const enum id_kind kind = recent_ids_kind_of(control->payload, control->payload_size);
+        if (kind != ID_KINDS)
+            note_number("id_kind", kind, data, size);
+    }
     return rv;
 }
 
@@ -226,6 +232,9 @@ WRAP(int, operation_decode, struct reader *r, struct operation *op)
     int rv = __real_operation_decode(r, op);
     if (rv == 0)
         note_number("operation_type", op->type, start.at, reader_left(&start));
+    if (rv == 0 && op->type == OPERATION_EVENT)
+        note_number("message_event_kind", message_event_kind_of(op->event.data, op->event.size), start.at,
+                    reader_left(&start));
     return rv;
 }
 
