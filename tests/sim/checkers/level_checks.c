@@ -5,6 +5,7 @@
 #include "node/queue/history/event.h"
 #include "node/queue/table/state_entry.h"
 #include "node/queue/table/table.h"
+#include "proto/queue/death.h"
 #include "tests/next/next.h"
 #include <stdio.h>
 
@@ -79,6 +80,8 @@ void level_checks_step(struct sim_cluster *c, struct history *history)
 static bool is_operation_of_level_1(const struct operation *op)
 {
     switch (op->type) {
+    case OPERATION_PUT:
+        return op->range.reason <= DEATH_DELIVERY_LIMIT;
     case OPERATION_COUNT:
         return op->count.total <= TOTAL_START || op->count.total >= TOTAL_REMOVED;
     case OPERATION_EVENT:
