@@ -107,7 +107,7 @@ static void finish(const struct http_request *request, struct http_response *res
 }
 
 const struct api_dialect management_dialect = {route_at, explain_missing, .finish = finish,
-                                               .ignores_final_slash = true, .is_lenient = true};
+                                               .final_slash = FINAL_SLASH_IGNORED, .is_lenient = true};
 
 bool management_handle(void *api, const struct http_request *request, struct http_response *response)
 {

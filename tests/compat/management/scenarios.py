@@ -265,7 +265,7 @@ def messages(b):
     assert [pick(m, "payload", "redelivered") for m in take(b, vhost, "q", 1, "reject_requeue_false")] == [["one", True]]
     until(lambda: [m["properties"]["headers"]["x-death"][0]["reason"] for m in take(b, vhost, "dead", 1, "reject_requeue_true")], ["rejected"])
     b.expect(400, "DELETE", f"/queues/{vhost}/q?if-empty=true")
-    b.expect(204, "DELETE", f"/queues/{vhost}/q/contents")
+    b.expect(204, "DELETE", f"/queues/{vhost}/q/contents/")  # Hop adds the slash.
     assert take(b, vhost, "q", 1, "ack_requeue_true") == []
 
 

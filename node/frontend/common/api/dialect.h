@@ -20,8 +20,8 @@ struct api_dialect {
     /* Adapts a complete response, which holds a result or problem details, to the client. It must use
      * only its arguments, because api_reject calls it on the HTTP thread. */
     void (*finish)(const struct http_request *request, struct http_response *response);
-    /* Does not apply to DELETE, where an empty variable in a script would select more than was meant. */
-    bool ignores_final_slash;
+    /* Before a final slash of a DELETE, an empty variable in a script may select more than was meant. */
+    enum { FINAL_SLASH_COUNTS, FINAL_SLASH_COUNTS_FOR_DELETE, FINAL_SLASH_IGNORED } final_slash;
     /* If true, a request may have parameters and members that the operation does not declare, null stands for
      * an absent member, and a string may hold a number or a boolean. ARGUMENT_BODY has the whole body. */
     bool is_lenient;

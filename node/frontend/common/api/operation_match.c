@@ -37,8 +37,10 @@ const struct api_operation *api_route(const struct api_dialect *dialect, const s
     const struct api_operation *o;
     allowed[0] = '\0';
     for (size_t i = 0; (o = dialect->operation_at(i)) != NULL; i++) {
-        if (!path_matches(o->path, request->path,
-                          dialect->ignores_final_slash && strcmp(o->method, "DELETE") != 0))
+        const bool ignores_final_slash =
+            dialect->final_slash == FINAL_SLASH_IGNORED ||
+            (dialect->final_slash == FINAL_SLASH_COUNTS_FOR_DELETE && strcmp(o->method, "DELETE") != 0);
+        if (!path_matches(o->path, request->path, ignores_final_slash))
             continue;
         if (strcmp(o->method, method) == 0)
             break;

@@ -131,4 +131,4 @@ static void finish(const struct http_request *request, struct http_response *res
 }
 
 const struct api_dialect confluent_dialect = {confluent_operation_at, explain_missing, prepare_body, finish,
-                                              .ignores_final_slash = true};
+                                              .final_slash = FINAL_SLASH_COUNTS_FOR_DELETE};
