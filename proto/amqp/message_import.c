@@ -2,6 +2,7 @@
 #include "proto/amqp/message.h"
 #include "proto/amqp/x_death.h"
 #include "proto/reserved_headers.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 enum { ARENA_LIMIT_BYTES = 4 * 1024 * 1024 };
@@ -156,17 +157,44 @@ static int import_field(struct amqp_import *import, struct amqp_text name, struc
     return 0;
 }
 
+/* Obeys x-opt-delivery-time, which also stays among the application's headers. As in AMQP 1.0, a time that is
+ * not positive asks for nothing. */
+static int import_delivery_time(struct amqp_import *import, struct amqp_text table, struct error *error)
+{
+    struct amqp_value value;
+    if (!amqp_table_find(table, "x-opt-delivery-time", &value))
+        return 0;
+    const struct record_header given = header_of(amqp_text_of(HEADER_DUE), text_of_value(import, value));
+    if (given.value_size == 0 || given.value[0] == '-')
+        return 0;
+
+    int64_t due_ms;
+    if (!message_header_number(&given, &due_ms) ||
+        (value.type == AMQP_TIMESTAMP && __builtin_mul_overflow(due_ms, 1000, &due_ms)))
+        return error_set(error, ERR_INVALID_ARGUMENT,
+                         "invalid message: x-opt-delivery-time must be a whole number of milliseconds since "
+                         "the epoch");
+    char text[AMQP_NUMBER_TEXT_SIZE];
+    snprintf(text, sizeof(text), "%" PRId64, due_ms);
+    if (due_ms > 0)
+        add_header(import, amqp_text_of(HEADER_DUE), copy_text(import, amqp_text_of(text)));
+    return 0;
+}
+
 static int import_table(struct amqp_import *import, struct amqp_text table, struct error *error)
 {
-    size_t property_count = import->types.size;
+    const size_t property_count = import->types.size, size_before = import->headers.size;
+    int status = import_delivery_time(import, table, error);
+    const bool is_due = import->headers.size > size_before;
     struct reader r = amqp_iterate(table);
     struct amqp_text name;
     struct amqp_value value;
-    while (amqp_table_next(&r, &name, &value)) {
-        int status = import_field(import, name, value, error);
-        if (status != 0)
-            return status;
-    }
+    /* A consumer that publishes a message again with a new time also copies the former HEADER_DUE. */
+    while (status == 0 && amqp_table_next(&r, &name, &value))
+        if (!is_due || !amqp_text_is(name, HEADER_DUE))
+            status = import_field(import, name, value, error);
+    if (status != 0)
+        return status;
 
     if (table.data != NULL && import->types.size == property_count) {
         bytes_put_u8(&import->types, AMQP_EMPTY_TABLE_LETTER);

@@ -2,6 +2,7 @@
 #include "proto/amqp/conditions.h"
 #include "proto/queue/message.h"
 #include "tests/unit/frontend/amqp/channel/fixture.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -260,4 +261,29 @@ TEST(test_conditions_keep_their_types_through_json)
         json_decref(exported);
         json_decref(imported);
     }
+}
+
+static void publish_at(const char *time, const char *body)
+{
+    char table[96];
+    snprintf(table, sizeof table, "flotilla-due=1 x-opt-delivery-time=%s", time);
+    publish_with("", "q", &(struct amqp_content){.properties[AMQP_HEADERS] = amqp_client_table(c, table)},
+                 body);
+}
+
+TEST(test_delivery_time_holds_a_message_back)
+{
+    char time[24];
+    const int64_t due_ms = env_wall_ms(node.cluster.env) + 4 * QUIET_MS;
+    snprintf(time, sizeof time, "%lld", (long long)due_ms);
+    amqp_client_consume(c, "q", "t");
+    publish_at(time, "later");
+    publish_at("0", "now");
+    amqp_client_delivery(c, "now");
+    amqp_client_expect_nothing(c, 3 * QUIET_MS);
+    amqp_client_delivery(c, "later");
+    assert_int_equal(number(headers(), "x-opt-delivery-time"), due_ms);
+
+    publish_at("tomorrow", "invalid");
+    assert_int_equal(amqp_client_expect(c, AMQP_CHANNEL_CLOSE)->code, AMQP_PRECONDITION_FAILED);
 }
