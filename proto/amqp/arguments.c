@@ -349,7 +349,7 @@ static void set_retry_defaults(struct amqp_queue_plan *plan, const struct given 
         set_text(plan, "backoff-max", given[RETRY_MIN].text, "ms");
 }
 
-static void set_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
+static void set_rabbitmq_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
 {
     bool is_quorum = amqp_text_is(given[QUEUE_TYPE].text, "quorum");
     set(plan, "amqp-type", is_quorum ? "quorum" : "classic");
@@ -369,8 +369,26 @@ static void set_defaults(struct amqp_queue_plan *plan, const struct given given[
         set(plan, "consumer-timeout", text);
     }
     set_retry_defaults(plan, given);
+}
+
+/* RabbitMQ has no attached queues, so they get Flotilla's defaults for failures, whatever their type. An
+ * argument keeps its meaning: a limit without a dead-letter exchange is there to drop messages. */
+static void set_attached_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
+{
+    set(plan, "amqp-type", "none"); /* Otherwise the type in the declaration would apply. */
+    if (!given[DEAD_EXCHANGE].is_present &&
+        (given[MESSAGE_TTL].is_present || given[MAX_LENGTH].is_present || given[MAX_LENGTH_BYTES].is_present))
+        set(plan, "dead-letter-on", "failed");
+    if (given[RETRY_TYPE].is_present || given[RETRY_MIN].is_present || given[RETRY_MAX].is_present)
+        set_retry_defaults(plan, given);
+}
+
+static void set_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
+{
+    (given[TOPIC].is_present ? set_attached_defaults : set_rabbitmq_defaults)(plan, given);
     /* A quorum queue of RabbitMQ always has priorities. Order by key excludes them. */
-    if (is_quorum && !given[MAX_PRIORITY].is_present && !amqp_text_is(given[ORDER].text, "key")) {
+    if (amqp_text_is(given[QUEUE_TYPE].text, "quorum") && !given[MAX_PRIORITY].is_present &&
+        !amqp_text_is(given[ORDER].text, "key")) {
         set_number(plan, "priorities", QUORUM_PRIORITIES);
         set(plan, "default-priority", "4");
     }

@@ -20,7 +20,7 @@ struct amqp_argument_error {
 /* Start with a zeroed struct, and close it whatever the result. */
 struct amqp_queue_plan {
     /* The first `given_count` settings come from the client's arguments. The others give the queue RabbitMQ's
-     * defaults. */
+     * defaults, unless it has x-topic. */
     struct queue_setting settings[AMQP_QUEUE_SETTINGS_MAX];
     size_t setting_count, given_count;
     bool is_transient;

@@ -277,7 +277,7 @@ enum policy_target policy_target_of(const struct policy_subject *q)
 
 bool policy_is_amqp_default(const struct policy_subject *q, const char *name)
 {
-    /* These are the values of set_defaults in proto/amqp/arguments.c that a policy can replace. */
+    /* These are the values of set_rabbitmq_defaults in proto/amqp/arguments.c that a policy can replace. */
     static const struct {
         const char *name, *value;
         const char *argument; /* The argument with which a client chooses the same value. */

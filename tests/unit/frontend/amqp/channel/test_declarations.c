@@ -70,6 +70,30 @@ TEST(test_attached_queue_delivers_records_of_topic)
     assert_amqp_text(c->method.routing_key, "listener");
 }
 
+TEST(test_attached_queue_backs_off_and_keeps_its_dead_letters)
+{
+    struct client native;
+    uint8_t id[16];
+    local_nodes_connect(&node.cluster, 0, &native);
+    create_topic(&native, "events", 1, 1, id);
+    for (unsigned i = 0; i < 2; i++) {
+        amqp_client_declare(c, "plain", "x-topic=events");
+        amqp_client_declare(c, "limited", "x-topic=events x-queue-type=quorum x-delivery-limit=0");
+    }
+    assert_int_equal(produce(&native, id, 0, "e", 1, -1, NULL), 0);
+    client_close(&native);
+
+    amqp_client_consume(c, "plain", "t");
+    amqp_client_send(c, METHOD(BASIC_NACK, .delivery_tag = amqp_client_delivery(c, "e-0"), .requeue = true));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_delivery(c, "e-0")));
+    const uint64_t tag = amqp_client_get(c, "limited", "e-0");
+    amqp_client_send(c, METHOD(BASIC_NACK, .delivery_tag = tag, .requeue = true));
+    amqp_client_expect_nothing(c, 3000);
+    amqp_client_get(c, "plain.dead", "e-0");
+    amqp_client_get(c, "limited.dead", "e-0");
+}
+
 TEST(test_unacknowledged_get_does_not_keep_a_classic_queue)
 {
     amqp_client_declare(c, "jobs", "x-expires=1000");
