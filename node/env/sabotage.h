@@ -216,7 +216,9 @@
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \
     X(DECLINE_UNCOUNTED, "a queue does not count the messages that it declines")                             \
+    X(DECLINED_DROPPED, "a copy that a queue declines is counted as a dead letter, and dropped")             \
     X(SUBSCRIBER_VETOES, "a queue that rejects a message of an exchange fails the publish")                  \
+    X(PREFETCH_BURIED, "only the native protocol delivers a last attempt alone")                             \
     X(OUTAGE_IS_INACTIVITY, "the time in which a node is frozen or cut off counts as inactivity")            \
     X(ONLY_REQUESTS_ARE_USE, "a queue expires although it has a lease or a waiting poll")                    \
     X(ABSENT_CONSUMER_IGNORED, "a new leader does not wait for the queue's consumers")                       \

@@ -1,8 +1,8 @@
 /* A consumer that crashes or stalls fails all messages that it holds. So that one message cannot use up the
  * attempts of others, deliveries get smaller as a message nears `max-attempts`, and its last attempt is made
  * alone (decision 33). A consumer that reports a failure has survived it, so the next attempt has no such
- * limit. All this applies only to the consumers that ask for it, because most protocols define another
- * behavior (decision 43). */
+ * limit. All this applies to the consumers that ask for it, and to all consumers of a queue with Flotilla's
+ * own profile. The other profiles follow their original brokers (decision 43). */
 #ifndef PROTO_QUEUE_ATTEMPTS_H
 #define PROTO_QUEUE_ATTEMPTS_H
 

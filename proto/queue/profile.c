@@ -7,7 +7,8 @@ enum { FRONT = 0 };
  * the back where the default limit would have ended the message. The reference for AMQP is RabbitMQ 4.2.5. */
 /* clang-format off */
 static const struct queue_profile profiles[] = {
-    [NATIVE]           = {.back_after = {10,    10,    10,    10,    10}},
+    [NATIVE]           = {.back_after = {10,    10,    10,    10,    10},
+                          .isolates_attempts = true},
     [NATIVE_UNLIMITED] = {.back_after = {3,     3,     3,     3,     3}},
     [CLASSIC]          = {.back_after = {FRONT, FRONT, FRONT, FRONT, FRONT},
                           .bars_exhausted = true, .keeps_active_consumer = true, .polls_pass_consumers = true,

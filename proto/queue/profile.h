@@ -41,7 +41,8 @@ struct queue_profile {
     /* Under `drop-head`, a returned message overflows before a waiting consumer gets it, unless the queue
      * ends with that message's consumer. */
     bool drops_returned;
-    bool bars_exhausted; /* A dead letter that has used up its attempts here may not return. */
+    bool isolates_attempts; /* The limits of attempts.h apply to the consumers of every protocol. */
+    bool bars_exhausted;    /* A dead letter that has used up its attempts here may not return. */
 };
 
 struct queue_profile queue_profile_of(const struct management *management,

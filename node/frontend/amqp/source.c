@@ -78,6 +78,7 @@ struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_opt
     options->lease = LEASE_FIXED;
     options->channel = call->channel;
     options->hands_over_on_cancel = true;
+    options->retries_unseen = options->is_consumer; /* Pika rejects its prefetched messages when it closes. */
     options->lease_lost = on_lease_lost;
     source->receiver = receiver_open(amqp_call_session(call), options);
     source->messages = receiver_source(source->receiver);

@@ -49,8 +49,8 @@ struct amqp1_consumer {
     uint64_t next_tag;
     size_t unwritten_bytes; /* The link's part of the connection's. */
     size_t chunk_bytes;
-    size_t fed_bytes;       /* The part of the link's buffer that Proton has got. */
-    bool is_stalled;        /* The session's window or the credit holds a message back. */
+    size_t fed_bytes; /* The part of the link's buffer that Proton has got. */
+    bool is_stalled;  /* The session's window or the credit holds a message back. */
 };
 
 struct receiver *amqp1_outgoing_receiver(const struct amqp1_link *l)
@@ -542,6 +542,7 @@ static void open_receiver(struct amqp1_link *l)
                                 &(struct receiver_options){.queue_id = k->subscription->queue_id,
                                                            .is_consumer = true,
                                                            .is_exclusive = k->subscription->is_exclusive,
+                                                           .retries_unseen = true,
                                                            .hands_over_on_cancel = true,
                                                            .affinity = KEY_AFFINITY_STICKY,
                                                            .selector = k->subscription->selector,

@@ -342,6 +342,7 @@ static void open_receiver(struct stomp_subscription *s, const struct stomp_frame
                                              .selector = s->subscribed->selector,
                                              .selector_syntax = SELECTOR_JMS,
                                              .priority = (int32_t)wanted->priority,
+                                             .retries_unseen = s->mode == ACK_CUMULATIVE,
                                              .has_credit = s->mode != ACK_AUTO,
                                              .prefetch = s->prefetch,
                                              .settles_on_delivery = s->mode == ACK_AUTO,

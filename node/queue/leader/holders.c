@@ -567,6 +567,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     hs->best_priority = (int32_t)max_i64(hs->best_priority, h->priority);
     h->is_evictable = attach->is_evictable;
     h->isolates_attempts = attach->isolates_attempts;
+    h->retries_unseen = attach->isolates_attempts && attach->retries_unseen;
     h->ignores_delays = attach->ignores_delays && q->state->levels == 1 && !q->settings.ordered_by_key;
     h->lease_ms = attach->lease_ms < INT64_MAX ? (int64_t)attach->lease_ms : INT64_MAX;
     if (attach->is_consumer)

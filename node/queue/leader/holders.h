@@ -34,7 +34,7 @@ struct holder {
     struct search *search; /* NULL before its first attach to this leader. */
     int32_t priority;
     bool is_evictable, ignores_delays;
-    bool isolates_attempts;
+    bool isolates_attempts, retries_unseen;
     int64_t lease_ms;
     struct queue_client client;
     struct line_waiter waiter;

@@ -212,6 +212,13 @@ static void fail(struct served_queue *q, struct range range, int64_t delay_ms, c
     requeue(q, range, delay_ms, BACKOFF_ON_FAILED);
 }
 
+/* Returns true if a retry shows that the holder's application has survived the message. */
+static bool vouches_for_retries(const struct served_queue *q, const struct holder_id *id)
+{
+    const struct holder *h = holders_find(q, id);
+    return h == NULL || !h->retries_unseen;
+}
+
 /* Returns a ready range from its lease, with the consequences that the profile has for this way. */
 static void give_back(struct served_queue *q, struct range range, enum return_way way, int64_t delay_ms,
                       const char *error)
@@ -221,7 +228,7 @@ static void give_back(struct served_queue *q, struct range range, enum return_wa
     if (way == RETURN_RELEASE || (way == RETURN_LOSS && q->profile.forgives_loss))
         requeue(q, range, delay_ms, BACKOFF_ON_RELEASED);
     else
-        fail(q, range, delay_ms, error, way == RETURN_RETRY);
+        fail(q, range, delay_ms, error, way == RETURN_RETRY && vouches_for_retries(q, &range.holder));
 }
 
 const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset)

@@ -172,7 +172,7 @@ static int on_take(struct served_queue *q, const struct recipient *from, const F
     t->log_end = served_queue_end(q);
     t->is_immediate = request->is_immediate;
     t->takes_key_runs = request->takes_key_runs;
-    t->isolates_attempts = request->isolates_attempts;
+    t->isolates_attempts = request->isolates_attempts || q->profile.isolates_attempts;
     t->lists_takes = request->lists_takes;
     t->is_attempt = request->attempt != 0 && !env_sabotaged(q->leader->log->env, SABOTAGE_ATTEMPT_IGNORED);
     if (t->is_attempt)

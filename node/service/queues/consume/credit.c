@@ -277,7 +277,7 @@ bool credit_is_drained(const struct receiver *r)
 {
     if (r->is_rewinding)
         return false;
-    if (!credit_allows_delivery(r))
+    if (!credit_allows_delivery(r) || last_attempt_awaits_client(r))
         return true;
     bool is_empty = true;
     for (uint32_t i = 0; i < r->logs.count; i++) {

@@ -617,6 +617,7 @@ static void on_connected(struct log_client *c)
     attach.client_address = h->owner->client.address;
     attach.selector_syntax = h->owner->selector_syntax;
     attach.isolates_attempts = h->owner->isolates_attempts;
+    attach.retries_unseen = h->owner->retries_unseen;
     attach.affinity = h->owner->affinity;
     attach.is_failover = h->owner->is_failover;
     attach.ignores_delays = h->owner->ignores_delays;

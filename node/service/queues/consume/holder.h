@@ -30,7 +30,7 @@ struct holder_owner {
     int64_t max_attempts;
     uint64_t cancel_version;  /* The metadata version when the client stopped consuming. */
     bool redelivers_in_order; /* The queue has that rule. */
-    bool isolates_attempts;
+    bool isolates_attempts, retries_unseen;
     bool is_lost;    /* The client's connection has ended without its request. */
     bool prefetches; /* The client has not asked for each poll. */
     bool is_consumer, is_exclusive, hands_over_on_cancel;

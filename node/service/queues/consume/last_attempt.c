@@ -40,6 +40,11 @@ bool last_attempt_is_pending(const struct receiver *r)
     return last_attempt_is_running(r);
 }
 
+bool last_attempt_awaits_client(const struct receiver *r)
+{
+    return last_attempt_is_pending(r) && !is_idle(r);
+}
+
 bool last_attempt_may_begin(const struct receiver *r)
 {
     for (uint32_t i = 0; i < r->logs.count; i++)

@@ -465,17 +465,22 @@ static size_t holder_bytes(const struct receiver *r)
     return HOLDER_BYTES + r->selector_bytes;
 }
 
-/* Applies the lease setting, and adds a holder for each new log. */
+/* Applies the settings, and adds a holder for each new log. */
 static void follow_queue(struct receiver *r, const struct queue_meta *q)
 {
     uint64_t lease_ms = lease_of(&r->options, &q->settings);
-    for (uint32_t i = 0; i < r->logs.count && lease_ms != r->owner.lease_ms; i++)
+    const struct queue_profile profile = queue_profile_of(&q->management, &q->settings);
+    const bool isolates_attempts =
+        r->options.isolates_attempts ||
+        (profile.isolates_attempts && !env_sabotaged(r->owner.router->env, SABOTAGE_PREFETCH_BURIED));
+    const bool has_changed = lease_ms != r->owner.lease_ms || isolates_attempts != r->owner.isolates_attempts;
+    for (uint32_t i = 0; i < r->logs.count && has_changed; i++)
         holder_reattach(r->holders[i]);
     r->owner.lease_ms = lease_ms;
+    r->owner.isolates_attempts = isolates_attempts;
     claims_configure(r, &q->settings);
     r->owner.max_attempts = q->settings.max_attempts;
-    r->owner.redelivers_in_order =
-        (queue_profile_of(&q->management, &q->settings).rules & RULE_REDELIVERS_IN_ORDER) != 0;
+    r->owner.redelivers_in_order = (profile.rules & RULE_REDELIVERS_IN_ORDER) != 0;
 
     for (struct queue_log_ref log; queue_logs_add(&r->logs, router_metadata(r->owner.router), q, &log);) {
         r->holders = memory_realloc(r->holders, r->logs.count * sizeof *r->holders);
@@ -666,7 +671,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
                                      .queue_id = options->queue_id,
                                      .is_consumer = options->is_consumer || options->polls_as_consumer,
                                      .prefetches = options->is_consumer,
-                                     .isolates_attempts = options->isolates_attempts,
+                                     .retries_unseen = options->retries_unseen,
                                      .is_exclusive = options->is_exclusive,
                                      .hands_over_on_cancel = options->hands_over_on_cancel,
                                      .is_failover = options->is_failover,

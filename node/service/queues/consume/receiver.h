@@ -53,9 +53,11 @@ struct receiver_options {
     bool is_consumer;
     bool polls_as_consumer; /* The queue counts the receiver as a consumer, although it polls. */
     bool is_exclusive;
-    /* The limits of proto/queue/attempts.h apply. Set it only if the client's protocol defines that. It
-     * excludes source_drain. */
+    /* The limits of proto/queue/attempts.h apply, even if the queue's profile does not ask for them. */
     bool isolates_attempts;
+    /* The client may send OUTCOME_RETRY for prefetched messages that its application has never seen, as when
+     * that crashes. Such a failure therefore does not show that the message is harmless. */
+    bool retries_unseen;
     /* After receiver_end_deliveries, the next single active consumer need not wait for this one's messages.
      */
     bool hands_over_on_cancel;

@@ -131,6 +131,8 @@ void claims_wait(struct receiver *r, size_t room);
 bool last_attempt_is_running(const struct receiver *r);
 /* Returns true while a last attempt is buffered or running. The receiver then asks for no message. */
 bool last_attempt_is_pending(const struct receiver *r);
+/* Returns true if no message can be delivered until the client has settled one. */
+bool last_attempt_awaits_client(const struct receiver *r);
 bool last_attempt_may_begin(const struct receiver *r);
 void last_attempt_begin(struct receiver *r, struct receiver_holder *h, struct message_ref ref);
 /* Starts or stops the timer. Call it after each change. */

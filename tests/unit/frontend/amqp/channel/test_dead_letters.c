@@ -297,3 +297,27 @@ TEST(test_last_attempt_is_delivered_with_other_messages)
     amqp_client_delivery(c, "1");
     amqp_client_delivery(c, "2");
 }
+
+/* Pika rejects what it has prefetched when an exception closes its connection. */
+TEST(test_worker_that_rejects_its_prefetch_and_crashes_buries_only_its_job)
+{
+    struct client native;
+    local_nodes_connect(&node.cluster, 0, &native);
+    assert_int_equal(client_run(&native, NULL, "putQueue",
+                                "{'queue':'jobs','settings':{'max-attempts':'2','backoff-on':'none'}}"),
+                     0);
+    client_close(&native);
+    amqp_client_publish(c, "", "jobs", "poison");
+    amqp_client_publish(c, "", "jobs", "healthy");
+    amqp_client_consume(c, "jobs", "t");
+    amqp_client_delivery(c, "poison");
+    const uint64_t tag = amqp_client_delivery(c, "healthy");
+    amqp_client_send(c, METHOD(BASIC_NACK, .delivery_tag = tag, .multiple = true, .requeue = true));
+    amqp_client_delivery(c, "poison");
+    amqp_client_expect_nothing(c, QUIET_MS);
+
+    amqp_node_reconnect(&node, c, NULL);
+    amqp_client_expect_nothing(c, 3000);
+    amqp_client_get(c, "jobs", "healthy");
+    amqp_client_get(c, "jobs.dead", "poison");
+}

@@ -182,7 +182,7 @@ TEST_ON_QUEUE(test_poll_keeps_the_order_if_the_result_of_a_return_is_lost, "")
     }
 }
 
-TEST_ON_QUEUE(test_last_attempt_is_not_isolated_by_default, "max-attempts=2")
+TEST_ON_QUEUE(test_last_attempt_is_not_isolated_in_a_quorum_queue, "max-attempts=2 amqp-type=quorum")
 {
     publish(2);
     assert_int_equal(drain(2), 2);
