@@ -14,6 +14,8 @@
 #include "proto/queue/dependencies.h"
 #include "proto/queue/policy.h"
 #include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 static ProtobufCBinaryData binary(const void *data, size_t size)
@@ -107,6 +109,22 @@ void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct qu
     create.partitions = 1;
     create.replicas = replicas > cluster_options(c)->default_replicas ? replicas : 0;
     cluster_submit(c, op, METADATA_COMMAND(CREATE_QUEUE, .create_queue = &create), cb);
+}
+
+void cluster_add_dead_letter_queue(struct cluster *c, struct cluster_op *op, const struct queue_meta *source,
+                                   const char *name, void (*cb)(struct cluster_op *op))
+{
+    char replicas[16];
+    snprintf(replicas, sizeof replicas, "%" PRIu32, source->settings.replicas);
+    /* A program that examines dead letters and fails must not move them on. */
+    const struct queue_setting settings[] = {{"max-attempts", "none"}, {"replicas", replicas}};
+    const struct queue_spec spec = {.vhost = source->vhost,
+                                    .name = name,
+                                    .user = source->user,
+                                    .charged_to = source->charged_to,
+                                    .settings = settings,
+                                    .setting_count = source->settings.replicas != 0 ? 2 : 1};
+    cluster_create_queue(c, op, &spec, cb);
 }
 
 void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,

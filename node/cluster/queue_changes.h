@@ -37,6 +37,9 @@ void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct
 /* Gives an attached queue an inbox, with at least as many replicas as its topic. Succeeds if it has one. */
 void cluster_add_inbox(struct cluster *c, struct cluster_op *op, const struct queue_meta *q,
                        void (*cb)(struct cluster_op *op));
+/* Creates a queue with this name for the dead letters of `source`, and for the same owner. */
+void cluster_add_dead_letter_queue(struct cluster *c, struct cluster_op *op, const struct queue_meta *source,
+                                   const char *name, void (*cb)(struct cluster_op *op));
 /* These two fail with ERR_UNKNOWN_QUEUE. Deleting a queue also deletes its bindings and its private topic. */
 void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                          const struct queue_setting *changes, size_t count,

@@ -481,6 +481,11 @@ static void create_dead_letter_queue(void *data, uint64_t queue_id)
     runtime_request(data, REQUEST_DEAD_LETTER_QUEUE, queue_id);
 }
 
+static void create_keeper(void *data, uint64_t queue_id)
+{
+    runtime_request(data, REQUEST_KEEPER, queue_id);
+}
+
 static void create_inbox(void *data, uint64_t queue_id)
 {
     runtime_request(data, REQUEST_INBOX, queue_id);
@@ -636,6 +641,7 @@ struct queue_runtime *queue_runtime_create(const struct queue_runtime_options *o
         .backlog_bytes = backlog_bytes,
         .send = send_frame,
         .create_dead_letter_queue = create_dead_letter_queue,
+        .create_keeper = create_keeper,
         .create_inbox = create_inbox,
         .trip_breaker = trip_breaker,
         .lift_fence = runtime_lift_fence,

@@ -52,6 +52,7 @@ struct recent_drop {
 
 enum runtime_request_kind {
     REQUEST_DEAD_LETTER_QUEUE,
+    REQUEST_KEEPER,
     REQUEST_INBOX,
     REQUEST_LOG_COMPLETION,
     REQUEST_BREAKER,

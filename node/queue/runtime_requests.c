@@ -5,6 +5,7 @@
 #include "node/queue/runtime_internal.h"
 
 #include "node/cluster/queue_changes.h"
+#include "node/queue/routing/declined.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -57,18 +58,14 @@ static void on_done(struct cluster_op *op)
 
 static void create_dead_letter_queue(struct runtime_request *r, const struct queue_meta *source)
 {
-    char name[QUEUE_NAME_MAX + 1], replicas[16];
-    snprintf(replicas, sizeof replicas, "%" PRIu32, source->settings.replicas);
-    /* A program that examines dead letters and fails must not move them on. */
-    const struct queue_setting settings[] = {{"max-attempts", "none"}, {"replicas", replicas}};
+    char name[QUEUE_NAME_MAX + 1];
     queue_dead_letter_name(source->name, &source->settings, name);
-    const struct queue_spec spec = {.vhost = source->vhost,
-                                    .name = name,
-                                    .user = source->user,
-                                    .charged_to = source->charged_to,
-                                    .settings = settings,
-                                    .setting_count = source->settings.replicas != 0 ? 2 : 1};
-    cluster_create_queue(r->runtime->cluster, &r->op, &spec, on_done);
+    cluster_add_dead_letter_queue(r->runtime->cluster, &r->op, source, name, on_done);
+}
+
+static struct keeper keeper_of(const struct runtime_request *r, const struct queue_meta *q)
+{
+    return declined_keeper(runtime_metadata(r->runtime), r->runtime->options.guard, q);
 }
 
 static void pause_queue(struct runtime_request *r, const struct queue_meta *q)
@@ -121,6 +118,8 @@ static bool is_wanted(const struct runtime_request *r, const struct queue_meta *
 {
     if (r->key.kind == REQUEST_INBOX) /* The mover repeats its request for as long as it waits. */
         return q->inbox == NULL && r->failures < ATTEMPTS_PER_WARNING;
+    if (r->key.kind == REQUEST_KEEPER)
+        return keeper_of(r, q).is_missing && r->failures < ATTEMPTS_PER_WARNING;
     if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
         return false;
     const struct known_queue *k = runtime_find_queue(r->runtime, q->id);
@@ -145,6 +144,8 @@ static void on_timer(struct env_timer *timer)
         destroy(r);
     else if (r->key.kind == REQUEST_DEAD_LETTER_QUEUE)
         create_dead_letter_queue(r, q);
+    else if (r->key.kind == REQUEST_KEEPER)
+        cluster_add_dead_letter_queue(r->runtime->cluster, &r->op, q, keeper_of(r, q).name, on_done);
     else if (r->key.kind == REQUEST_INBOX)
         cluster_add_inbox(r->runtime->cluster, &r->op, q, on_done);
     else

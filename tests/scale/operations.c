@@ -222,7 +222,8 @@ static void route_headers(struct world *w)
 
 static void route_declined(struct world *w)
 {
-    world_call(w, "putQueue", "{'queue': 'small', 'settings': {'max-message-bytes': '1'}}");
+    world_call(w, "putQueue",
+               "{'queue': 'small', 'settings': {'max-message-bytes': '1', 'dead-letter': 'drop'}}");
     amqp_client_bind(&w->amqp, "small", "amq.topic", "*.q.#");
     route_topic(w);
     AMQP_CALL(&w->amqp, QUEUE_DELETE, .queue = TEXT("small"));

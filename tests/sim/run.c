@@ -19,6 +19,7 @@
 #include "tests/sim/progress/mistake_trial.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/alert_trial.h"
+#include "tests/sim/queues/crash_trial.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/remote/remote_workload.h"
 #include "tests/sim/removals/removal_workload.h"
@@ -180,6 +181,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      loss_trial_run,
                                                      mistake_trial_run,
                                                      alert_trial_run,
+                                                     crash_trial_run,
                                                      lose_majority,
                                                      NULL};
     struct run_options chosen = *options;

@@ -89,6 +89,7 @@ struct queue_engine_runtime {
 
     /* These requests change definitions. The runtime retries them, and ignores repetitions. */
     void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
+    void (*create_keeper)(void *data, uint64_t queue_id); /* See declined_keeper. */
     void (*create_inbox)(void *data, uint64_t queue_id);
     void (*trip_breaker)(void *data, uint64_t queue_id);
     void (*lift_fence)(void *data, uint64_t log_id, uint64_t queue_id,

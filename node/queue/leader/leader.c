@@ -509,7 +509,8 @@ void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__Qu
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_DECLINE:
         if (l->is_primary)
-            totals_count_declined(q, frame->decline->count, frame->decline->is_repeated);
+            totals_count_declined(q, frame->decline->count, frame->decline->kept,
+                                  frame->decline->is_repeated);
         outputs_push_result(&l->outputs, &sender, l->is_primary ? 0 : ERR_NOT_PRIMARY, NULL);
         break;
     case FLOTILLA__QUEUE_FRAME__BODY_TAKE:

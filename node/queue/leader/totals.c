@@ -22,11 +22,13 @@ void totals_count_removed(struct served_queue *q, enum queue_rule rule, uint64_t
     add(q, TOTAL_REMOVED + rule, count);
 }
 
-void totals_count_declined(struct served_queue *q, uint32_t count, bool is_estimate)
+void totals_count_declined(struct served_queue *q, uint32_t count, uint32_t kept, bool is_estimate)
 {
     if (env_sabotaged(q->leader->log->env, SABOTAGE_DECLINE_UNCOUNTED))
         return;
-    totals_count_removed(q, QUEUE_RULE_DECLINED, count);
+    kept = kept < count ? kept : count;
+    totals_count_removed(q, QUEUE_RULE_DECLINED, count - kept);
+    add(q, TOTAL_DEAD_LETTERED, kept);
     totals_ignore(q, -(int64_t)count); /* They have come in without an offset. */
     if (is_estimate)
         totals_note_estimate(q);

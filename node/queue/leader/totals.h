@@ -16,8 +16,9 @@ struct message_count {
 void totals_remove(struct served_queue *q, int64_t first, int64_t end, enum queue_rule rule);
 /* Counts messages that have disappeared from the backlog. */
 void totals_count_removed(struct served_queue *q, enum queue_rule rule, uint64_t count);
-/* Counts messages that were routed to the queue, and never entered its log. */
-void totals_count_declined(struct served_queue *q, uint32_t count, bool is_estimate);
+/* Counts messages that were routed to the queue, and never entered its log. `kept` of them have become dead
+ * letters. */
+void totals_count_declined(struct served_queue *q, uint32_t count, uint32_t kept, bool is_estimate);
 /* Counts offsets that are no messages of the queue. A negative count takes that back. */
 void totals_ignore(struct served_queue *q, int64_t count);
 /* Records for good that records have left the backlog without a way to tell which were messages. */

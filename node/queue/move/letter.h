@@ -4,7 +4,7 @@
  * Composing is a pure function of replicated state, so every leader sends the same record. The settings that
  * affect the letter can change at any time, so a move stores them as its envelope: the dead-letter exchange
  * and, optionally, the dead-letter routing key, each followed by a zero byte. An empty envelope leaves the
- * message's exchange and routing keys as they are. Internal to node/queue/move. */
+ * message's exchange and routing keys as they are. */
 #ifndef QUEUE_MOVE_LETTER_H
 #define QUEUE_MOVE_LETTER_H
 

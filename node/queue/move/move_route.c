@@ -467,9 +467,10 @@ enum visit move_route_visit(struct mover *m, const struct departure *departure,
         struct copy *c = find_copy(m, list->key.target_queue_id);
         const bool is_served = has_copy(m, &r, true);
         /* A target may decline because another one takes the message, which must then get its copy. */
-        if (c != NULL && (is_served || c->target.verdict != TARGET_DECLINES))
+        const bool is_newly_kept = c != NULL && c->target.is_kept && c->target.log_id != list->key.log_id;
+        if (c != NULL && (is_served || (c->target.verdict != TARGET_DECLINES && !is_newly_kept)))
             return visit_copy(m, &r, c);
-        if (c != NULL)
+        if (c != NULL && !is_newly_kept)
             c->fate = COPY_DECLINED;
         if (is_served) {
             if (!r.has_lost_record && list->key.target_queue_id != 0)

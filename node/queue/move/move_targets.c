@@ -1,6 +1,7 @@
 /* Chooses the targets of a departure. The verdicts come from routing (node/queue/routing/route.h). This file
  * adds the rights of a source queue, the check for cycles, and the reaction to a rejection: the queue
- * declines its copy unless the message needs it (keep_last_copies), and otherwise the copy waits. */
+ * declines its copy unless the message needs it (keep_last_copies), and otherwise the copy waits. A declined
+ * copy goes to that queue's dead letters (keep_declined). */
 #include "node/queue/move/mover_internal.h"
 
 #include "node/base/id_map.h"
@@ -8,6 +9,7 @@
 #include "node/cluster/metadata/queues/policies.h"
 #include "node/env/limit_usage.h"
 #include "node/env/sabotage.h"
+#include "node/queue/routing/declined.h"
 #include "node/queue/routing/held_copies.h"
 #include "node/security/access_policy.h"
 #include "node/security/user_tag.h"
@@ -97,17 +99,6 @@ static bool lacks_subject_for(struct mover *m, const struct target_request *r, c
     return false;
 }
 
-static bool is_withheld(const struct mover *m, const struct queue_meta *source,
-                        const struct queue_meta *target)
-{
-    struct forwarding own = {source->dead_letter_author, source->vhost, source, .to_queue = target},
-                      inherited = own;
-    inherited.author = policy_author(source->policy);
-    const struct forwarding_guard guard = m->runtime->guard;
-    /* A denial of a team also stops the dead letters that have no author. */
-    return (guard.stops != NULL && guard.stops(guard.data, &own)) || guard_stops(guard, &inherited);
-}
-
 static bool has_native_limit(const struct queue_meta *q)
 {
     const struct policy_subject subject = queue_policy_subject(q);
@@ -176,10 +167,13 @@ static void add_target(struct choosing *c, const struct route_target *routed, en
     m->unpaid_cost += m->letter_cost / 4; /* The check for a cycle reads the history. */
     if (is_dead && is_off_route(c, q))
         return;
-    struct chosen_target t = {
-        q->id,      routed->log_id, TARGET_WAITS, obstacle, {routed->delay_ms, routed->is_exchange_delay},
-        wrapped_for};
-    if (is_dead && is_withheld(m, r->source, q)) {
+    struct chosen_target t = {q->id,
+                              routed->log_id,
+                              TARGET_WAITS,
+                              obstacle,
+                              {routed->delay_ms, routed->is_exchange_delay},
+                              .wrapped_for = wrapped_for};
+    if (is_dead && dead_letters_are_withheld(m->runtime->guard, r->source, q)) {
         t.obstacle = OBSTACLE_SOURCE_DENIES;
     } else if (routed->verdict == ROUTE_REJECT) {
         t.verdict = routed->rule == ROUTE_DECIDED && is_own ? TARGET_WAITS : TARGET_DECLINES;
@@ -382,6 +376,48 @@ static bool add_subscriptions(struct choosing *c, const struct route_request *re
     return true;
 }
 
+static bool is_about_form(enum queue_obstacle obstacle)
+{
+    return obstacle == OBSTACLE_TARGET_TOO_SMALL || obstacle == OBSTACLE_TARGET_NEEDS_KEY ||
+           obstacle == OBSTACLE_TARGET_ORDERS_KEYS || obstacle == OBSTACLE_TARGET_TAKES_NO_DELAY;
+}
+
+static bool has_target_in(const struct mover *m, uint64_t log_id)
+{
+    for (size_t i = 0; i < chosen_count(m); i++)
+        if (chosen_targets(m)[i].log_id == log_id)
+            return true;
+    return false;
+}
+
+/* Gives a declining target the log of its keeper. It keeps its own id, by which a wait list finds it again.
+ */
+static void keep_declined(const struct choosing *c, struct route_request request, struct chosen_target *t)
+{
+    struct mover *m = c->mover;
+    const struct queue_meta *q = metadata_queue_by_id(request.metadata, t->queue_id);
+    if (!declined_are_kept(q))
+        return;
+    m->unpaid_cost += LEG_COST + chosen_count(m);
+    const struct keeper keeper = declined_keeper(request.metadata, m->runtime->guard, q);
+    if (keeper.is_missing) {
+        m->runtime->create_keeper(m->runtime->data, q->id);
+        *t = (struct chosen_target){q->id, 0, TARGET_WAITS, .obstacle = OBSTACLE_TARGET_MISSING};
+        return;
+    }
+    if (keeper.queue == NULL || is_chosen(m, keeper.queue->id) || is_off_route(c, keeper.queue) ||
+        dead_letters_are_withheld(m->runtime->guard, c->request->source, keeper.queue))
+        return;
+
+    request.origin = FROM_DEAD_LETTER;
+    request.permits = NULL;
+    const struct route_target routed = route_to_queue(&request, keeper.queue, 0);
+    if (routed.verdict == ROUTE_ACCEPT && !has_target_in(m, routed.log_id) &&
+        !is_over_quota(m, routed.log_id))
+        *t = (struct chosen_target){q->id, routed.log_id, TARGET_ACCEPTS, .wrapped_for = t->wrapped_for,
+                                    .is_kept = true};
+}
+
 static uint32_t spread(void *choosing)
 {
     const struct mover *m = ((struct choosing *)choosing)->mover;
@@ -434,6 +470,9 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     if (!add_subscriptions(&c, &request))
         return OBSTACLE_ROUTE_TO_SUBSCRIPTION;
     keep_last_copies(&c);
+    for (struct chosen_target *t = chosen_targets(m); t < chosen_targets(m) + chosen_count(m); t++)
+        if (t->verdict == TARGET_DECLINES && is_about_form(t->obstacle))
+            keep_declined(&c, request, t);
     limit_copies(&c);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
         return OBSTACLE_NONE;

@@ -53,7 +53,7 @@ struct mover {
     struct sweep *sweeps;      /* See move_sweep.c. */
     bool drains_first;         /* The wait lists and the sweeps take turns at the start of a plan. */
     struct route_result route; /* The result of the last route_message. */
-    struct bytes chosen;    /* An array of struct chosen_target. */
+    struct bytes chosen;       /* An array of struct chosen_target. */
     struct pace pace;
     uint64_t unpaid_cost; /* Of the work so far, which the next visit or frame waits for. */
     uint64_t letter_cost; /* Of composing `letter`. */
@@ -152,6 +152,7 @@ struct chosen_target {
     enum queue_obstacle obstacle; /* Unless it accepts. */
     struct letter_delay delay;
     const struct subscription *wrapped_for; /* NULL unless the copy gets its envelope. */
+    bool is_kept; /* The queue declines the copy, and `log_id` belongs to its keeper, which accepts it. */
 };
 
 struct target_choice {

@@ -21,6 +21,7 @@ enum route_origin {
     FROM_DEAD_LETTER_EXCHANGE = 2, /* A dead letter that passes an exchange other than the default one. */
     FROM_DEAD_LETTER = 4,          /* A dead letter whose source names the queue. */
     FROM_REDRIVE = 8,
+    FROM_DECLINE = 16, /* A published copy that has become a dead letter, because its queue declines it. */
     FROM_NAMING_SOURCE = FROM_DEAD_LETTER | FROM_REDRIVE,
     FROM_ANY_SOURCE = FROM_DEAD_LETTER_EXCHANGE | FROM_NAMING_SOURCE,
 };
@@ -36,13 +37,13 @@ enum route_origin {
     /* The scan of a redrive checks this, because the message could not lose its delay by waiting. */        \
     X(NO_DELAY, ERR_INVALID_ARGUMENT, TARGET_TAKES_NO_DELAY, FROM_REDRIVE)                                   \
     /* A queue that is named for failed messages is there to keep them, as in SQS. */                        \
-    X(BODY_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_NAMING_SOURCE)                                       \
+    X(BODY_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_NAMING_SOURCE | FROM_DECLINE)                        \
     X(BATCH_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_NAMING_SOURCE)                                      \
-    X(QUEUE_DELAY, 0, NONE, FROM_NAMING_SOURCE)                                                              \
+    X(QUEUE_DELAY, 0, NONE, FROM_NAMING_SOURCE | FROM_DECLINE)                                               \
     /* The stream's leader answers a publisher. A move that it rejected would block those behind it. */      \
     X(RETENTION_BYTES, ERR_TOO_LARGE, TARGET_TOO_SMALL, FROM_PUBLISHER)                                      \
     /* The check needs a worker. Rejecting all dead letters instead would break each loop of retries. */     \
-    X(CONTRACT, ERR_CONTRACT_VIOLATED, NONE, FROM_DEAD_LETTER_EXCHANGE | FROM_DEAD_LETTER)                   \
+    X(CONTRACT, ERR_CONTRACT_VIOLATED, NONE, FROM_DEAD_LETTER_EXCHANGE | FROM_DEAD_LETTER | FROM_DECLINE)    \
     /* A move is exactly once, and a message that returns for a retry is no duplicate of itself. */          \
     X(DEDUP, ERR_UNSUPPORTED, NONE, FROM_ANY_SOURCE)
 

@@ -38,6 +38,14 @@ struct append_req {
 
 struct subscription;
 
+/* Marks a copy as the dead letter of a queue that has declined it. */
+struct declined_letter {
+    bool is_letter;
+    bool is_routed;   /* It has passed that queue's dead-letter exchange. */
+    bool scopes_id;   /* Its target has a dedup-window; see fan_out_redriven_id. */
+    uint32_t decline; /* An index into the placement's declines. */
+};
+
 /* The queue log that a message goes to. */
 struct append_target {
     uint64_t log_id;
@@ -60,6 +68,7 @@ struct append_target {
     bool is_for_subscription;
     bool scopes_id;                          /* See fan_out_scope_id. */
     const struct subscription *redriven_for; /* See fan_out_redriven_id. */
+    struct declined_letter letter;
 };
 
 /* Copies the record. `size` is its batch_record_size_bound. */

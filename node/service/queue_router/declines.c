@@ -13,6 +13,7 @@ struct decline_wait {
     struct append_req *req; /* NULL for dead letters. */
     uint32_t count;
     bool is_estimate;
+    uint32_t kept; /* 0 without `req`. */
 };
 
 /* It exists while it has waiters. */
@@ -47,7 +48,7 @@ static bool complete(struct decline_counter *c, size_t count, int status, const 
         if (waiters[i].req != NULL)
             waiters[i].req->done(waiters[i].req, &(struct append_outcome){status, text, .offset = -1});
         else if (status != 0 && status != ERR_SHUTTING_DOWN)
-            again = (struct decline_wait){NULL, again.count + waiters[i].count, true};
+            again = (struct decline_wait){NULL, again.count + waiters[i].count, true, 0};
     }
     c->waiters.size -= count * sizeof *waiters;
     memmove(waiters, waiters + count, c->waiters.size);
@@ -91,6 +92,7 @@ static void send_count(struct log_client *client)
     decline.is_repeated = c->request.may_have_effect;
     for (c->sent = 0; c->sent < waiter_count(c); c->sent++) {
         decline.count += waiters_of(c)[c->sent].count;
+        decline.kept += waiters_of(c)[c->sent].kept;
         decline.is_repeated |= waiters_of(c)[c->sent].is_estimate;
     }
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
@@ -118,7 +120,8 @@ static void on_sweep(struct env_timer *timer)
         declines_check_queue(r, c->queue_id);
 }
 
-bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, struct append_req *req)
+bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, uint32_t kept,
+                  struct append_req *req)
 {
     static const struct log_client_callbacks callbacks = {.connected = send_count};
     const struct queue_meta *q = metadata_queue_by_id(router_metadata(r), queue_id);
@@ -136,9 +139,9 @@ bool declines_add(struct queue_router *r, uint64_t queue_id, uint32_t count, str
     }
     struct decline_wait *last = waiter_count(c) > c->sent ? &waiters_of(c)[waiter_count(c) - 1] : NULL;
     if (req == NULL && last != NULL && last->req == NULL)
-        *last = (struct decline_wait){NULL, last->count + count, last->is_estimate || count == 0};
+        *last = (struct decline_wait){NULL, last->count + count, last->is_estimate || count == 0, 0};
     else
-        bytes_append(&c->waiters, &(struct decline_wait){req, count, req == NULL && count == 0},
+        bytes_append(&c->waiters, &(struct decline_wait){req, count, req == NULL && count == 0, kept},
                      sizeof(struct decline_wait));
     return true;
 }
@@ -152,7 +155,7 @@ void declines_add_moved(struct queue_router *r, uint64_t queue_id, const char *r
                     logger_quote(quoted, sizeof quoted, reason));
     else if (reason != NULL)
         declines_log(r, queue_id, reason);
-    declines_add(r, queue_id, reason != NULL, NULL);
+    declines_add(r, queue_id, reason != NULL, 0, NULL);
 }
 
 bool declines_may_hide(const struct queue_router *r, const struct append_outcome *outcome,
@@ -162,7 +165,7 @@ bool declines_may_hide(const struct queue_router *r, const struct append_outcome
     const struct queue_meta *q = metadata_queue_by_id(m, outcome->declined_by);
     if (outcome->is_back_pressure && !is_publish_subscribe)
         return false;
-    if ((outcome->status != ERR_STORAGE_QUOTA_EXCEEDED && !outcome->is_back_pressure) || q == NULL)
+    if (q == NULL)
         return true;
     const char *owner = metadata_account(
         m, q->storage == QUEUE_STREAM ? metadata_topic_by_id(m, q->topic_id)->owner : q->user);

@@ -114,17 +114,19 @@ bool copies_are_delivered(const struct copies *c, unsigned targets, char *why, s
 static bool counts_declines(const struct copies *c, enum topology_queue queue,
                             const struct queue_stats *stats, char *why, size_t why_size)
 {
-    const uint64_t counted = stats->removed[QUEUE_RULE_DECLINED];
+    /* A copy that is too large must be a dead letter. A policy drops it. */
+    const bool keeps = queue == TARGET_DECLINING && c->topology->decline_rule == DECLINES_LARGE;
+    const uint64_t counted = keeps ? c->kept : stats->removed[QUEUE_RULE_DECLINED];
     uint64_t least = 0, most = 0;
     for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++) {
         if (!has(m->route.declined, queue))
             continue;
         least += m->is_stored && !m->may_be_late &&
-                 (m->route.source == TOPOLOGY_NONE || !stats->has_estimated_totals);
+                 (keeps || m->route.source == TOPOLOGY_NONE || !stats->has_estimated_totals);
         most++;
     }
-    if (counted >= least &&
-        (counted <= most || stats->has_estimated_totals || (c->has_new_leader && most > 0)))
+    const bool may_repeat = !keeps && (stats->has_estimated_totals || (c->has_new_leader && most > 0));
+    if (counted >= least && (counted <= most || may_repeat))
         return true;
     snprintf(why, why_size,
              "queue %s counts %" PRIu64 " declined messages instead of %" PRIu64 " to %" PRIu64,

@@ -31,6 +31,7 @@ struct copies {
     const struct topology *topology;
     /* The true time after which no purge takes effect. INT64_MAX if the outcome of one is unknown. */
     int64_t purged_ms;
+    uint64_t kept;       /* The dead letters that the declining target has. */
     bool is_released;    /* The declining target may have lost its rule. */
     bool has_new_leader; /* A source has had an election, which may repeat the count of a decline. */
     unsigned hashed[TOPOLOGY_KEYS]; /* The bit of the target that each key has selected, or 0. */

@@ -551,6 +551,30 @@ static void on_described(struct inspect_req *req, int status)
     end_call(&w->inspector, 0);
 }
 
+static void on_keeper_described(struct inspect_req *req, int status)
+{
+    struct exchange_workload *w = container_of(req, struct exchange_workload, inspection);
+    if (status == 0)
+        w->copies.kept = req->stats.published;
+    w->surveyed += status == 0;
+    end_call(&w->inspector, 0);
+}
+
+/* The cluster creates the dead-letter queue of the declining target for its first letter. */
+static void describe_keeper(struct exchange_workload *w)
+{
+    char name[QUEUE_NAME_MAX + 1];
+    snprintf(name, sizeof name, "%s.dead", topology_queue_names[TARGET_DECLINING]);
+    const struct queue_meta *q =
+        metadata_queue(cluster_metadata(w->inspector.node->node->cluster), VHOST_DEFAULT, name);
+    if (q != NULL) {
+        queue_describe(&w->inspector.session, &w->inspection, q->id, false, on_keeper_described);
+        return;
+    }
+    w->surveyed++;
+    end_call(&w->inspector, 0);
+}
+
 /* Describes the sources before the targets, so a copy that moves meanwhile is not missed. */
 static void survey(struct exchange_workload *w)
 {
@@ -562,13 +586,17 @@ static void survey(struct exchange_workload *w)
         }
         w->senders[i].client.due_ms = 0;
     }
-    if (w->surveyed == TOPOLOGY_QUEUES) {
+    if (w->surveyed > TOPOLOGY_QUEUES) {
         w->surveyed = 0;
         w->inspector.due_ms = now_ms(w) + SURVEY_GAP_MS;
         judge_survey(w);
     } else if (begin_call(w, &w->inspector)) {
         w->inspection = (struct inspect_req){.timeout_ms = CALL_MS};
-        queue_describe(&w->inspector.session, &w->inspection, w->queue_ids[w->surveyed], false, on_described);
+        if (w->surveyed == TOPOLOGY_QUEUES)
+            describe_keeper(w);
+        else
+            queue_describe(&w->inspector.session, &w->inspection, w->queue_ids[w->surveyed], false,
+                           on_described);
     }
 }
 

@@ -23,6 +23,7 @@ enum tally_kind {
     ID_STORED_AT,     /* On an original: the same, for all messages with its id. */
     IN_DEDUP_TOPIC,   /* On an original: the records of that topic with its id. */
     DECLINED,         /* The routes to `queue` of a confirmed message that it lacks. */
+    KEPT,             /* Dead letters in `store` of the copy that `queue` has declined. */
     DIED,             /* Departures from `queue`. */
     DEAD_ARRIVED,     /* Dead letters of `queue` in `store`. */
     DEAD_COMPLETED,   /* Departures that `queue` has settled as stored. */
@@ -229,7 +230,8 @@ static bool note_declined(struct queue_verifier *v, struct tracked_message *m, c
         return false;
     q->declined += ++*tally(m, DECLINED, d->id, 0) == 1;
     verifier_count(v, "queue_declines_checked", 1);
-    return q->declined <= queue_table_find(&log->table, d->id)->totals[TOTAL_REMOVED + QUEUE_RULE_DECLINED];
+    return q->declined <=
+           queue_table_find(&log->table, d->id)->totals[TOTAL_REMOVED + QUEUE_RULE_DECLINED] + totals_kept(q);
 }
 
 void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int status, bool is_duplicate)
@@ -342,12 +344,31 @@ static void on_moved(struct queue_verifier *v, struct tracked_message *m, const 
                       m->id, departures, a->log_id, arrivals, dead_queue != NULL ? "dead" : "redriven");
 }
 
+/* The publisher's node stores the dead letter of a declined copy, so no move brings it. */
+static void on_kept(struct queue_verifier *v, struct tracked_message *m, const struct arrival *a)
+{
+    const struct record_header *dead_queue = message_header(a->record, HEADER_DEAD_QUEUE);
+    char name[SIM_QUEUE_NAME_SIZE];
+    snprintf(name, sizeof(name), "%.*s", (int)dead_queue->value_size, dead_queue->value);
+    if (m->to.exchange == BY_NAME || !had_route(v, m, name))
+        VERIFIER_FAIL(v, "message %" PRIx64 " is a dead letter of %s, to which it had no route", m->id, name);
+    if (++*tally(m, KEPT, source_id(v, name), store_of(a->owner)) > 1 && !may_be_repeated(m))
+        VERIFIER_FAIL(v, "message %" PRIx64 " was declined once, and is stored twice in %s", m->id,
+                      a->owner->name);
+    if (m->source->transaction != NULL)
+        transactors_note_effect(v, m->source->transaction);
+    verifier_count(v, "queue_declines_kept", 1);
+}
+
 void messages_arrived(struct queue_verifier *v, struct tracked_message *m, const struct arrival *arrival)
 {
     if (arrival->owner == NULL && (arrival->is_move || (m->source != NULL && !m->to.is_topic)))
         VERIFIER_FAIL(v, "message %" PRIx64 " was meant for a queue, but is stored in a topic", m->id);
     else if (arrival->is_move)
         on_moved(v, m, arrival);
+    else if (m->source != NULL && arrival->owner != NULL &&
+             message_header(arrival->record, HEADER_DEAD_QUEUE) != NULL)
+        on_kept(v, m, arrival);
     else if (m->source != NULL)
         on_published(v, m, arrival);
 }

@@ -420,7 +420,7 @@ static void accept_record(struct log_model *log, const struct record *record, st
     if (r.message != NULL)
         messages_stored_at(r.message, log->partition, record->offset + (is_inbox ? INBOX_FIRST_OFFSET : 0));
     if (!arrival->is_move && arrival->owner != NULL && arrival->owner->settings.delay_ms > 0 &&
-        r.facts.due_ms == 0)
+        r.facts.due_ms == 0 && message_header(record, HEADER_DEAD_QUEUE) == NULL)
         VERIFIER_FAIL(log->verifier, "log %s: offset %" PRId64 " lacks the delay of its queue", log->name,
                       record->offset);
     if (r.is_relocated && log->queues.count > 0)

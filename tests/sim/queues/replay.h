@@ -256,6 +256,8 @@ void times_check(struct queue_model *q, const struct queue_timings *timings);
 /* ---- totals.c ---- */
 
 /* Checks the committed totals. */
+/* Returns the number of declined copies that the queue has counted as dead letters. */
+uint64_t totals_kept(const struct queue_model *q);
 void totals_check_state(struct queue_model *q);
 /* Checks what the newest leader reports to have come in. */
 void totals_check_published(struct queue_model *q, const Flotilla__QueueStats *stats);

@@ -175,7 +175,7 @@ bool run_has_checked_queues(const struct run_options *o)
 {
     const bool is_own = o->sabotage == SABOTAGE_CHECK_OVERTAKEN ||
                         o->sabotage == SABOTAGE_DECLINE_UNCOUNTED ||
-                        o->sabotage == SABOTAGE_SUBSCRIBER_VETOES;
+                        o->sabotage == SABOTAGE_DECLINED_DROPPED || o->sabotage == SABOTAGE_SUBSCRIBER_VETOES;
     if (run_has_queues(o))
         return false;
     return !is_mixed(o) ? is_own : o->seed % 7 >= 5 && takes_part(o, CHECKED_QUEUES);
@@ -301,6 +301,15 @@ bool run_has_alert_trial(const struct run *r)
     if (!is_mixed(o))
         return is_between(o->sabotage, SABOTAGE_OLD_MESSAGE_EARLY, SABOTAGE_BACKLOG_OVERCOUNTED);
     return o->seed % 29 == 27 && run_has_trial(r, &focus);
+}
+
+/* Returns true if the run ends with the trial of crashing workers. */
+bool run_has_crash_trial(const struct run *r)
+{
+    enum trial_focus focus;
+    if (!is_mixed(r->options))
+        return r->options->sabotage == SABOTAGE_PREFETCH_BURIED;
+    return r->options->seed % 5 == 3 && run_has_trial(r, &focus);
 }
 
 /* Returns true if the run ends with a trial of consumer groups. A third of those without a backup do, unless

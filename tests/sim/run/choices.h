@@ -37,6 +37,7 @@ bool run_has_relay(const struct run_options *o);
 bool run_has_events(const struct run *r);
 bool run_has_audit_topic(const struct run *r);
 bool run_has_alert_trial(const struct run *r);
+bool run_has_crash_trial(const struct run *r);
 bool run_has_group_trial(const struct run_options *o);
 bool run_allows_corruption(const struct run_options *o);
 bool run_has_scattered_corruption(const struct run_options *o);

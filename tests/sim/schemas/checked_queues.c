@@ -1,25 +1,27 @@
 /* Each burst of messages has its own publisher. A body is the message's number, which is negated to violate
  * the contract. A message goes either directly to one queue, or through an exchange to both. The checked
- * queue must then decline and count an invalid one. */
+ * queue must then decline an invalid one, count it, and have it as a dead letter. */
+#include "tests/sim/schemas/checked_queues.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/queues/inspect/inspect.h"
 #include "node/service/queues/publish/publisher.h"
 #include "node/service/schemas/registry.h"
 #include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
-#include "tests/sim/schemas/checked_queues.h"
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { CLIENTS = 3, BURST = 6, BURSTS_MAX = 200, STEPS_PER_BURST = 50, SCAN_TIMEOUT_MS = 2000 };
-enum { CHECKED, PLAIN, QUEUES };
+enum { CHECKED, PLAIN, QUEUES, DEAD = QUEUES /* The cluster creates it. */ };
 enum stage {
     REGISTER,
     DECLARE,
     BIND = DECLARE + QUEUES,
     PUBLISH = BIND + QUEUES,
     AUDIT,
-    COUNT = AUDIT + QUEUES,
+    FIND_DEAD = AUDIT + QUEUES,
+    AUDIT_DEAD,
+    COUNT,
     DONE
 };
 
@@ -36,7 +38,7 @@ static const struct binding_meta bindings[QUEUES] = {
 struct sent_message {
     unsigned queue; /* QUEUES if it was sent to the exchange. */
     bool is_invalid, is_confirmed;
-    bool is_stored[QUEUES];
+    bool is_stored[QUEUES + 1];
 };
 
 struct client {
@@ -57,7 +59,7 @@ struct checked_queues {
     struct client clients[CLIENTS]; /* The first one also performs the stages other than PUBLISH. */
     unsigned stage;
     bool has_ended;
-    uint64_t queue_ids[QUEUES];
+    uint64_t queue_ids[QUEUES + 1];
     struct sent_message messages[BURSTS_MAX * BURST];
     unsigned sent;
     struct scan_cursor cursor;
@@ -132,7 +134,9 @@ static void on_completed(void *data, const struct publish_result *result)
     struct sent_message *m = &w->messages[number];
     bool is_rejected = result->status == ERR_CONTRACT_VIOLATED;
     m->is_confirmed = result->status == 0;
-    if (m->is_invalid && m->queue == CHECKED ? m->is_confirmed : is_rejected)
+    /* A limit may leave no room for the dead-letter queue. */
+    const bool may_fail = m->is_invalid && m->queue == QUEUES && w->cluster->options.tiny_limits != NULL;
+    if (m->is_invalid && m->queue == CHECKED ? m->is_confirmed : is_rejected && !may_fail)
         history_fail(w->history, "node %u has the wrong result for message %u: %s", c->node->id, number,
                      is_rejected ? result->message : "confirmed");
     counters_add(w->cluster->counters, "checked_messages_rejected", is_rejected);
@@ -186,6 +190,31 @@ static void on_listed(struct inspect_req *req, const struct scanned_message *lis
     counters_add(w->cluster->counters, "checked_messages_stored", 1);
 }
 
+static void on_dead_listed(struct inspect_req *req, const struct scanned_message *listed)
+{
+    struct checked_queues *w = container_of(req, struct client, scan)->workload;
+    char body[16];
+    snprintf(body, sizeof body, "%.*s", (int)listed->record.value_size, (const char *)listed->record.value);
+    unsigned long number = strtoul(body + 1, NULL, 10);
+    if (body[0] != '-' || number >= w->sent || w->messages[number].queue != QUEUES ||
+        w->messages[number].is_stored[DEAD]) {
+        history_fail(w->history, "queue checked has the undeserved or repeated dead letter %s", body);
+        return;
+    }
+    w->messages[number].is_stored[DEAD] = true;
+    counters_add(w->cluster->counters, "checked_messages_kept", 1);
+}
+
+static void on_dead_found(struct definition_req *req, int status)
+{
+    struct client *c = container_of(req, struct client, definition);
+    struct checked_queues *w = c->workload;
+    c->node = NULL;
+    w->queue_ids[DEAD] = req->queue_id;
+    if (status == 0 || status == ERR_UNKNOWN_QUEUE)
+        w->stage = status == 0 ? AUDIT_DEAD : COUNT;
+}
+
 static void on_scanned(struct inspect_req *req, int status)
 {
     struct client *c = container_of(req, struct client, scan);
@@ -205,11 +234,14 @@ static void on_described(struct inspect_req *req, int status)
     if (status != 0)
         return;
     w->stage = DONE;
-    unsigned least = 0, most = 0, declined = (unsigned)req->stats.removed[QUEUE_RULE_DECLINED];
+    unsigned least = 0, most = 0,
+             declined = (unsigned)(req->stats.removed[QUEUE_RULE_DECLINED] + req->stats.dead_lettered);
     for (unsigned i = 0; i < w->sent; i++) {
         const struct sent_message *m = &w->messages[i];
         most += m->is_invalid && m->queue == QUEUES;
         least += m->is_invalid && m->queue == QUEUES && m->is_confirmed;
+        if (m->is_invalid && m->queue == QUEUES && m->is_confirmed && !m->is_stored[DEAD])
+            history_fail(w->history, "the declined message %u was confirmed, but is no dead letter", i);
         for (unsigned q = 0; q < QUEUES && m->is_confirmed; q++)
             if ((m->queue == q || m->queue == QUEUES) && !m->is_stored[q] && !(q == CHECKED && m->is_invalid))
                 history_fail(w->history, "queue %s lacks the confirmed message %u", queues[q].name, i);
@@ -222,12 +254,16 @@ static void on_described(struct inspect_req *req, int status)
 
 static void audit(struct checked_queues *w, struct client *c)
 {
-    const struct scan scan = {SCAN_LIST, w->cursor, .each = on_listed};
+    const struct scan scan = {SCAN_LIST, w->cursor,
+                              .each = w->stage == AUDIT_DEAD ? on_dead_listed : on_listed};
     c->scan.timeout_ms = SCAN_TIMEOUT_MS;
     if (w->stage == COUNT)
         queue_describe(&c->session, &c->scan, w->queue_ids[CHECKED], false, on_described);
+    else if (w->stage == FIND_DEAD)
+        queue_find(&c->session, &c->definition, VHOST_DEFAULT, "checked.dead", ACL_READ, on_dead_found);
     else
-        queue_scan(&c->session, &c->scan, w->queue_ids[w->stage - AUDIT], &scan, on_scanned);
+        queue_scan(&c->session, &c->scan, w->queue_ids[w->stage == AUDIT_DEAD ? DEAD : w->stage - AUDIT],
+                   &scan, on_scanned);
 }
 
 /* ---- the interface ---- */

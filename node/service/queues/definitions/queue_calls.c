@@ -222,6 +222,14 @@ static bool causes_more_deaths(const struct queue_settings *before, const struct
              after->consumer_timeout_ms < AMQP_CONSUMER_TIMEOUT_MS));
 }
 
+static bool declines_more(const struct queue_settings *before, const struct queue_settings *after)
+{
+    return is_lowered(before->max_message_bytes, after->max_message_bytes) ||
+           (after->schema_validation != CONTRACT_NONE &&
+            (!queue_settings_agree(before, after, "schema-validation") ||
+             !queue_settings_agree(before, after, "schema-subject")));
+}
+
 /* Requires the rights to write the dead letters. The cluster creates a missing NAME.dead itself. */
 static int require_dead_letter_target(struct definition_op *op, const struct queue_settings *settings)
 {
@@ -750,6 +758,10 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
         return rc;
     if (op->alter.origin != SETTINGS_OF_PROTOCOL &&
         (rc = check_hold(op, &after.settings, op->alter.changes, op->alter.count)) != 0)
+        return rc;
+    /* A declined copy becomes a dead letter, which the user may be able to read. */
+    if (declines_more(&q->settings, &after.settings) &&
+        (rc = op_require(op, ACL_READ, ACL_QUEUE, op->name)) != 0)
         return rc;
     if (adds_dead_letters(&q->settings, &after.settings) &&
         (rc = require_dead_letter_flow(op, &after.settings)) != 0)

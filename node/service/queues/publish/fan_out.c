@@ -37,6 +37,7 @@ struct fan_out {
     size_t counts[NOTIFICATION_RESULTS];
     const struct subscription *dropped;
     struct bytes recipients;
+    struct bytes declines; /* The indexes, as size_t, of the dropped copies that may become dead letters. */
     bool is_measured;
     struct bytes scoped_id, scoped_headers;
     struct record scoped;
@@ -78,8 +79,7 @@ const struct record *fan_out_scope_id(struct fan_out *f, const struct record *me
     return with_scoped_id(f, message);
 }
 
-const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
-                                         const struct subscription *s)
+const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message, const char *origin)
 {
     const struct record_header *id = message_dedup_id(message);
     if (id == NULL)
@@ -87,7 +87,7 @@ const struct record *fan_out_redriven_id(struct fan_out *f, const struct record 
     bytes_clear(&f->scoped_id);
     bytes_append(&f->scoped_id, id->value, id->value_size);
     bytes_put_u8(&f->scoped_id, ':');
-    bytes_append(&f->scoped_id, s->id, strlen(s->id));
+    bytes_append(&f->scoped_id, origin, strlen(origin));
     return with_scoped_id(f, message);
 }
 
@@ -160,6 +160,15 @@ static const char *check_wrapping(const struct service *service, const struct qu
     return body_size > WRAPPED_BODY_MAX ? "the body is larger than 1 MiB" : NULL;
 }
 
+size_t fan_out_envelope_bytes(struct placement_attempt *a, const struct subscription *s)
+{
+    struct fan_out *f = a->placer->fan_out;
+    struct notifier *n = f->service->extensions.notifier;
+    const size_t wrapped_size = n->measure(n, &a->placement->record, s, !f->is_measured);
+    f->is_measured = true;
+    return wrapped_size - a->placement->record.value_size + ADDED_HEADER_BYTES;
+}
+
 static int add_wrapped(struct placing *p, const struct subscription *s, const struct queue_meta *q)
 {
     struct placement *placement = p->placement;
@@ -172,11 +181,8 @@ static int add_wrapped(struct placing *p, const struct subscription *s, const st
     if (!p->f->is_measured)
         placement->routing_cost +=
             ENVELOPE_BYTE_COST * size + ENVELOPE_HEADER_COST * placement->record.header_count;
-    struct notifier *n = p->f->service->extensions.notifier;
-    size_t wrapped_size = n->measure(n, &placement->record, s, !p->f->is_measured);
-    p->f->is_measured = true;
-    size_t growth = wrapped_size - body_size + ADDED_HEADER_BYTES;
-    placement->record.value_size = wrapped_size;
+    const size_t growth = fan_out_envelope_bytes(p->attempt, s);
+    placement->record.value_size = body_size + growth - ADDED_HEADER_BYTES;
     placement->size = size + growth;
     int status = add_copy(p, s, q, growth);
     placement->record.value_size = body_size;
@@ -218,6 +224,16 @@ static void note_recipient(struct placing *p, const struct subscription *s, cons
         bytes_put_u64(&f->recipients,
                       q == NULL ? 0 : q->id | (queue_holds_copies(q) ? RECIPIENT_IS_HELD : 0));
     }
+}
+
+/* Follows the note_recipient for a copy that the subscription's own queue has rejected with `status`. */
+static void owe_letter(struct placing *p, const struct subscription *s, const struct queue_meta *own,
+                       int status)
+{
+    const bool is_wrapped =
+        !s->is_raw && check_wrapping(p->f->service, own, p->placement->record.value_size) == NULL;
+    attempt_owe_letter(p->attempt, status, is_wrapped ? s : NULL);
+    bytes_append(&p->f->declines, &(size_t){p->placement->decline_count - 1}, sizeof(size_t));
 }
 
 /* The subscription's own queue checks the copy when it is released. A policy applies now as well. */
@@ -267,10 +283,15 @@ static void add_subscription(struct placing *p, const struct subscription *s, bo
         add_held_copy(p, s, false);
         return;
     }
-    int status = is_undecided ? attempt_reject_undecided(p->attempt) : add_queue(p, s, q);
-    if (status != 0 && s->dead_letter_queue != NULL)
-        status = add_queue(p, s, q = metadata_queue(m, s->vhost, s->dead_letter_queue));
-    note_recipient(p, s, status == 0 ? q : NULL);
+    const int status = is_undecided ? attempt_reject_undecided(p->attempt) : add_queue(p, s, q);
+    const struct queue_meta *taker = status == 0 ? q : NULL;
+    if (status != 0 && s->dead_letter_queue != NULL) {
+        const struct queue_meta *dead = metadata_queue(m, s->vhost, s->dead_letter_queue);
+        taker = add_queue(p, s, dead) == 0 ? dead : NULL;
+    }
+    note_recipient(p, s, taker);
+    if (taker == NULL && q != NULL && !is_undecided)
+        owe_letter(p, s, q, status);
 }
 
 static int compare_recipients(const void *a, const void *b)
@@ -278,8 +299,20 @@ static int compare_recipients(const void *a, const void *b)
     return memcmp(a, b, RECIPIENT_KEY_SIZE);
 }
 
+/* Works like add_queue, but adds no target. */
+static int try_queue(struct placing *p, const struct subscription *s, const struct queue_meta *q)
+{
+    struct bytes *targets = &p->attempt->placer->targets;
+    const size_t size = targets->size, envelope_bytes = p->placement->envelope_bytes;
+    const int status = add_queue(p, s, q);
+    targets->size = size;
+    p->placement->envelope_bytes = envelope_bytes;
+    return status;
+}
+
 /* Only the queue that was chosen for the original knows whether it has its copy. */
-static void add_if_claimed(struct placing *p, const struct subscription *s, const struct bytes *claimed)
+static void add_if_claimed(struct placing *p, const struct subscription *s, const struct bytes *claimed,
+                           bool is_undecided)
 {
     const unsigned char *recipient = claimed->size > 0
                                          ? bsearch(s->id, claimed->data, claimed->size / RECIPIENT_SIZE,
@@ -295,13 +328,18 @@ static void add_if_claimed(struct placing *p, const struct subscription *s, cons
         add_subscription(p, s, false);
         return;
     }
-    const struct queue_meta *q = metadata_queue_by_id(m, id);
-    if (q == NULL)
+    const struct queue_meta *q = metadata_queue_by_id(m, id), *own = metadata_queue(m, s->vhost, s->queue);
+    /* The recipients do not record why no queue was chosen, so the subscription's own is asked again. */
+    const bool asks_own = id == 0 && own != NULL && !is_undecided && !subscription_is_held(p->f->service, s);
+    const int status = asks_own ? try_queue(p, s, own) : add_queue(p, s, q);
+    if (q == NULL && (!asks_own || status == 0))
         (void)attempt_reject(p->attempt, ERR_NO_ROUTE,
                              "the queue did not take the message of FIFO topic '%s'; check its size limit, "
                              "contract, Policy, filter and dedup-window",
                              s->topic);
-    note_recipient(p, s, add_queue(p, s, q) == 0 ? q : NULL);
+    note_recipient(p, s, status == 0 ? q : NULL);
+    if (status != 0 && own != NULL && (asks_own || q == own))
+        owe_letter(p, s, own, status);
 }
 
 /* The right to write to an exchange covers the topics behind it, but does not override their policies. */
@@ -333,6 +371,7 @@ int fan_out_place(struct placement_attempt *a)
     f->counts[NOTIFICATION_FILTERED] = routing->filtered_count;
     f->is_measured = false;
     bytes_clear(&f->recipients);
+    bytes_clear(&f->declines);
     if (count > 1 && env_sabotaged(f->service->env, SABOTAGE_SUBSCRIPTION_SKIPPED))
         count--;
     int topic_status = 0;
@@ -345,7 +384,7 @@ int fan_out_place(struct placement_attempt *a)
         if (topic_status != 0)
             note_recipient(&p, s, NULL);
         else if (a->claimed != NULL)
-            add_if_claimed(&p, s, a->claimed);
+            add_if_claimed(&p, s, a->claimed, is_undecided);
         else if (is_undecided && attempt_owns(a, metadata_queue(a->metadata, s->vhost, s->queue)))
             return attempt_reject_undecided(a);
         else
@@ -438,9 +477,14 @@ const struct record *fan_out_letter(struct service *service, const struct subscr
     return n->wrap(n, letter, s);
 }
 
-void fan_out_count(struct fan_out *f)
+void fan_out_count(struct fan_out *f, const struct placement *placement)
 {
     char queue[2 * QUEUE_NAME_MAX];
+    for (size_t i = 0; i < f->declines.size / sizeof(size_t); i++) {
+        const bool is_kept = placement->declines[((const size_t *)f->declines.data)[i]].is_kept;
+        f->counts[NOTIFICATION_DROPPED] -= is_kept;
+        f->counts[NOTIFICATION_REDRIVEN] += is_kept;
+    }
     for (size_t i = 0; i < NOTIFICATION_RESULTS; i++)
         f->service->extensions.notifier->totals[i] += f->counts[i];
     if (f->dropped != NULL)
@@ -459,6 +503,7 @@ struct fan_out *fan_out_create(struct service *s)
 void fan_out_destroy(struct fan_out *f)
 {
     bytes_close(&f->recipients);
+    bytes_close(&f->declines);
     bytes_close(&f->scoped_id);
     bytes_close(&f->scoped_headers);
     free(f);

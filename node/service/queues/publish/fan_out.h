@@ -26,15 +26,16 @@ struct placement_attempt;
 int fan_out_place(struct placement_attempt *a);
 
 /* Reports that the message of the last fan_out_place is being stored. */
-void fan_out_count(struct fan_out *f);
+void fan_out_count(struct fan_out *f, const struct placement *placement);
+/* Returns the bytes that the envelope adds to the copy of a subscription that fan_out_place has wrapped. */
+size_t fan_out_envelope_bytes(struct placement_attempt *a, const struct subscription *s);
 
 /* Returns the message with its topic and its time before its deduplication id, which is valid until the next
  * call. A standard queue must drop only the copies of one original. */
 const struct record *fan_out_scope_id(struct fan_out *f, const struct record *message);
-/* Likewise, with the subscription's id after the message's. Several subscriptions can share a dead-letter
- * queue, where their copies must not count as duplicates of each other. */
-const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message,
-                                         const struct subscription *s);
+/* Likewise, with the id of a subscription or the name of a queue after the message's. Several of them can
+ * share a dead-letter queue, where their copies must not count as duplicates of each other. */
+const struct record *fan_out_redriven_id(struct fan_out *f, const struct record *message, const char *origin);
 
 /* Creates the queue that a placement's `lacks_held_queue` names (held_copies.h). `account` is storage that
  * must last until the callback. */

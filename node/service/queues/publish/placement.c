@@ -273,6 +273,8 @@ static int place_in_queues(struct placement_attempt *a)
         status = attempt_add_target(a, &p->route.targets[i]);
     if (status == 0 && p->targets.size == 0 && a->placement->lacks_held_queue == NULL)
         status = check_untaken(a);
+    if (status == 0 && a->placement->decline_count > 0)
+        status = attempt_keep_declined(a);
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
@@ -460,7 +462,9 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
     if (target->scopes_id)
         record = fan_out_scope_id(p->fan_out, record);
     if (target->redriven_for != NULL)
-        record = fan_out_redriven_id(p->fan_out, record, target->redriven_for);
+        record = fan_out_redriven_id(p->fan_out, record, target->redriven_for->id);
+    if (target->letter.is_letter)
+        record = placer_letter_for(p, placement, target, record);
     if (record != &placement->record) {
         *size = batch_record_size_bound(record->key_size, record->value_size, record->headers,
                                         record->header_count);
@@ -494,7 +498,7 @@ const struct record *placer_copy_for(struct placer *p, const struct placement *p
 void placer_count(struct placer *p, const struct placement *placement)
 {
     if (placement->is_fanned_out)
-        fan_out_count(p->fan_out);
+        fan_out_count(p->fan_out, placement);
     for (size_t i = 0; i < placement->decline_count; i++)
         declines_log(p->router, placement->declines[i].queue_id,
                      (const char *)p->reasons.data + placement->declines[i].reason);
@@ -511,6 +515,8 @@ struct placer *placer_create(struct queue_router *r)
 void placer_destroy(struct placer *p)
 {
     route_close(&p->route);
+    route_close(&p->letter_route);
+    letter_close(&p->letter);
     fan_out_destroy(p->fan_out);
     bytes_close(&p->headers);
     bytes_close(&p->admitted);

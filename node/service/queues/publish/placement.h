@@ -1,7 +1,8 @@
 /* Placement decides what becomes of one published message: it checks the message and the publisher's rights,
  * builds the record to store, and selects the queue logs. It changes nothing, so a message that fails a check
  * reaches none of its queues. The exception is a check of a *subscriber*, which is a queue that the message
- * reaches through a named exchange: that queue declines the message alone (placement_subscribers.c). */
+ * reaches through a named exchange: that queue declines the message alone (placement_subscribers.c), and
+ * its copy becomes a dead letter (placement_letters.c). */
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_H
 
@@ -32,13 +33,17 @@ struct placement_history {
      */
     const struct bytes *claimed;
     const struct verdict *verdict;     /* See publish_check.h. */
-    const struct id_map *inbox_errors; /* Why a queue cannot get an inbox, by subscriber_owner. */
+    const struct id_map *inbox_errors; /* Why a queue cannot get an inbox or a keeper, by subscriber_owner. */
     bool is_transactional;
 };
 
 struct decline {
     uint64_t queue_id;
-    size_t reason; /* Private. */
+    bool is_kept; /* The copy becomes a dead letter. */
+
+    size_t reason; /* The remaining fields are private. */
+    int cause;     /* The error of a direct send, or 0 if the copy must not become a dead letter. */
+    const struct subscription *wrapped_for;
 };
 
 /* The pointers are valid until the placer's next use. The record's key and value point into the publication.
@@ -48,14 +53,15 @@ struct placement {
     struct record record;
     struct record_header bcc; /* The HEADER_BCC that the copies for queues get, or zeros. */
     size_t size;              /* The record's batch_record_size_bound, with `bcc`. */
-    size_t envelope_bytes;    /* What the envelopes of SNS add to all copies together. */
-    uint64_t routing_cost;    /* As in pace.h. It is set after an error too. */
+    size_t envelope_bytes; /* What the envelopes of SNS and the headers of dead letters add to all copies. */
+    uint64_t routing_cost; /* As in pace.h. It is set after an error too. */
     bool is_reply, is_fanned_out, is_for_subscribers, is_publish_subscribe;
     bool needs_dedup;              /* As in struct publication. */
     bool needs_queue;              /* The publish fails if all its queues decline the message. */
     bool is_mandatory;             /* The publisher copies it from the publication. */
-    struct append_target *targets; /* Each log occurs once, except for those of subscriptions. */
+    struct append_target *targets; /* Each log occurs once, except for subscriptions and letters. */
     size_t target_count;
+    size_t letter_count;            /* So many of the targets get the dead letter of a declined copy. */
     const struct decline *declines; /* The caller has them counted (queue_router/declines.h). */
     size_t decline_count;
     const struct session *session;
@@ -63,6 +69,7 @@ struct placement {
     size_t contract_count;
     const struct queue_meta
         *lacks_inbox; /* If not NULL, that queue must get one before the message is stored. */
+    const struct queue_meta *lacks_keeper;       /* Likewise; see declined_keeper. */
     const struct subscription *lacks_held_queue; /* Likewise; see fan_out_create_held_queue. */
     /* If true, the message has a deduplication id for a FIFO topic, which must claim it first (fifo_claim.h).
      */

@@ -3,6 +3,7 @@
 #ifndef SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 #define SERVICE_QUEUES_PUBLISH_PLACEMENT_INTERNAL_H
 
+#include "node/queue/move/letter.h"
 #include "node/queue/routing/route.h"
 #include "node/service/data/due_times.h"
 #include "node/service/queues/publish/placement.h"
@@ -20,6 +21,9 @@ struct placer {
     struct bytes targets;           /* An array of struct append_target. */
     struct bytes contracts;         /* An array of struct contract_owner. */
     struct bytes declines, reasons; /* An array of struct decline, and the texts of that. */
+    struct letter letter;           /* Of a declined copy, with `envelope` and `letter_route`. */
+    unsigned char envelope[ENVELOPE_MAX];
+    struct route_result letter_route;
     struct due_times converted;
     char due[24], ttl[24], delayed_until[24];
     struct record copy; /* The result of placer_copy_for, with `copy_headers`. */
@@ -94,5 +98,17 @@ int attempt_reject_undecided(struct placement_attempt *a);
 bool attempt_owns(const struct placement_attempt *a, const struct queue_meta *q);
 /* Applies the limit on the size of all copies. */
 int attempt_limit_copies(struct placement_attempt *a);
+
+/* ---- placement_letters.c ---- */
+
+/* Reports that the queue of the last decline was selected, and has rejected its copy with `status`.
+ * `wrapped_for` is the subscription whose envelope the copy has, or NULL. */
+void attempt_owe_letter(struct placement_attempt *a, int status, const struct subscription *wrapped_for);
+/* Adds the targets for those copies. Returns the error of one of the publisher's own queues if its copy would
+ * be lost against the user's choice, or if the message would then be nowhere. */
+int attempt_keep_declined(struct placement_attempt *a);
+/* Returns the dead letter that `record` becomes in such a target. It is valid until the next call. */
+const struct record *placer_letter_for(struct placer *p, const struct placement *placement,
+                                       const struct append_target *target, const struct record *record);
 
 #endif

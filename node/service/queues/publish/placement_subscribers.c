@@ -37,7 +37,7 @@ void attempt_decline(struct placement_attempt *a, const struct queue_meta *q)
         a->first_decline = p->error.code;
     }
     struct decline decline = {
-        q->id, p->reasons.size > 0 ? placement->declines[placement->decline_count - 1].reason : 0};
+        q->id, .reason = p->reasons.size > 0 ? placement->declines[placement->decline_count - 1].reason : 0};
     if (p->reasons.size == 0 ||
         strcmp((const char *)p->reasons.data + decline.reason, p->error.message) != 0) {
         decline.reason = p->reasons.size;
@@ -65,6 +65,8 @@ int attempt_add_subscribers(struct placement_attempt *a)
             return status;
         if (status != 0)
             attempt_decline(a, t->queue);
+        if (status != 0 && t->rule != ROUTE_DECIDED)
+            attempt_owe_letter(a, status, NULL);
     }
     a->placement->is_fanned_out = route->walk.subscription_count + route->walk.filtered_count > 0;
     return a->placement->is_fanned_out ? fan_out_place(a) : 0;
@@ -123,6 +125,7 @@ int attempt_limit_copies(struct placement_attempt *a)
     while (status != 0 && ranked[count - 1].rank > 0) {
         const struct append_target *target = &ranked[--count].target;
         attempt_decline(a, metadata_queue_by_id(a->metadata, target->queue_id));
+        placement->letter_count -= target->letter.is_letter;
         placement->envelope_bytes -= target->envelope_bytes;
         if (count == 1 || placement->size * count + placement->envelope_bytes <= limit_bytes)
             status = 0;

@@ -204,18 +204,18 @@ static void record_outcome(struct publisher_message *m, const struct append_outc
         m->without_queue = WITHOUT_QUEUE_FAIL;
 }
 
-static void on_appended(struct append_req *req, const struct append_outcome *outcome)
+static void end_append(struct publisher_message *m, struct append_req *req,
+                       const struct append_outcome *outcome)
 {
-    struct publisher_message *m = container_of(req, struct publisher_message, append);
     ASSERT(m->open_appends > 0);
 
-    m->queues_left -= outcome->declined_by != 0 || outcome->is_log_deleted;
+    m->queues_left -= req == &m->append && (outcome->declined_by != 0 || outcome->is_log_deleted);
     bool lacks_queue = m->target.needs_queue && m->queues_left == 0;
     if (outcome->declined_by != 0 && m->target.may_decline && !lacks_queue &&
         declines_may_hide(m->router, outcome, fair_hold_user(&m->hold), m->target.is_publish_subscribe)) {
         static const struct append_outcome counted = {.text = "", .offset = -1};
         declines_log(m->router, outcome->declined_by, outcome->text);
-        if (m->claim_role != CLAIM_REPEATED && declines_add(m->router, outcome->declined_by, 1, req))
+        if (m->claim_role != CLAIM_REPEATED && declines_add(m->router, outcome->declined_by, 1, 0, req))
             return;
         outcome = &counted;
     }
@@ -239,6 +239,16 @@ static void on_appended(struct append_req *req, const struct append_outcome *out
     }
 }
 
+static void on_appended(struct append_req *req, const struct append_outcome *outcome)
+{
+    end_append(container_of(req, struct publisher_message, append), req, outcome);
+}
+
+static void on_letter_appended(struct append_req *req, const struct append_outcome *outcome)
+{
+    end_append(container_of(req, struct publisher_message, letter_append), req, outcome);
+}
+
 static void on_blocked(struct append_req *req, const char *reason)
 {
     struct publisher_message *m = container_of(req, struct publisher_message, append);
@@ -251,6 +261,11 @@ static void on_blocked(struct append_req *req, const char *reason)
         m->publisher->blocked_reason = memory_strdup(reason);
     }
     publisher_report_soon(m->publisher);
+}
+
+static void on_letter_blocked(struct append_req *req, const char *reason)
+{
+    on_blocked(&container_of(req, struct publisher_message, letter_append)->append, reason);
 }
 
 static struct publish_result result_of(const struct publisher_message *m)
@@ -329,7 +344,7 @@ static void report_message(struct publisher *p, struct publisher_message *m)
     }
 
     m->publisher = NULL;
-    m->append.is_abandoned = true;
+    m->append.is_abandoned = m->letter_append.is_abandoned = true;
     if (sm_is_any(&m->state, SM_BIT(PUBLISH_HELD) | SM_BIT(PUBLISH_DONE)))
         publisher_message_free(m);
     else
@@ -421,6 +436,8 @@ static uint64_t send_message(struct publisher *p, const struct publication *publ
     struct publisher_message *m = memory_alloc(sizeof *m);
     *m = (struct publisher_message){
         .append = {.done = on_appended, .blocked = p->options.blocked != NULL ? on_blocked : NULL},
+        .letter_append = {.done = on_letter_appended,
+                          .blocked = p->options.blocked != NULL ? on_letter_blocked : NULL},
         .publisher = p,
         .router = r,
         .outcome.offset = -1,

@@ -4,7 +4,7 @@
  * can also go directly to a partition of a topic, with the same guarantees (decision 32).
  *
  * A queue behind a named exchange cannot fail a message by its own settings or quota, apart from
- * ERR_QUEUE_FULL. It declines the message instead (decision 39).
+ * ERR_QUEUE_FULL. It declines the message instead, and its copy becomes a dead letter (decision 39).
  *
  * Callbacks never run from inside a call to this module. They may call any function of the service. */
 #ifndef SERVICE_QUEUES_PUBLISH_PUBLISHER_H

@@ -67,6 +67,8 @@ struct publisher_message {
     size_t copy_bytes;       /* What one open append needs of that. */
 
     struct append_req append;
+    struct append_req
+        letter_append;     /* For the dead letters of declined copies, which are not in `queues_left`. */
     uint32_t open_appends; /* The number of appenders that are not done with it. */
     uint32_t queues_left;  /* Its targets that have neither declined it nor been deleted. */
     enum without_queue without_queue;

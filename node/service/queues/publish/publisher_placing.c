@@ -2,13 +2,15 @@
  *
  * A message is held, with the publisher's later messages, while it needs one of these: a routing lease
  * (routing_lease.h), a catch-up with the metadata log because its exchange or topic is unknown, the creation
- * of an inbox or a held queue, a check of its contract (publish_check.h) and its idempotency key
- * (publisher_keys.c), a turn (pace.h), the claim of its id at a FIFO topic (fifo_claim.h), or memory for its
- * copies. A publisher has at most one such wait. All but the last two serve many messages. */
+ * of an inbox, a dead-letter queue or a held queue, a check of its contract (publish_check.h) and its
+ * idempotency key (publisher_keys.c), a turn (pace.h), the claim of its id at a FIFO topic (fifo_claim.h), or
+ * memory for its copies. A publisher has at most one such wait. All but the last two serve many messages. */
 #include "node/base/assert.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
 #include "node/env/sabotage.h"
+#include "node/queue/routing/declined.h"
+#include "node/service/forwarding.h"
 #include "node/service/queue_router/declines.h"
 #include "node/service/queues/publish/fan_out.h"
 #include "node/service/queues/publish/fifo_claim.h"
@@ -68,7 +70,8 @@ static void count(struct publisher_message *m, const struct placement *placement
 {
     placer_count(m->router->placer, placement);
     for (size_t i = 0; i < placement->decline_count; i++)
-        m->open_appends += declines_add(m->router, placement->declines[i].queue_id, 1, &m->append);
+        m->open_appends += declines_add(m->router, placement->declines[i].queue_id, 1,
+                                        placement->declines[i].is_kept, &m->append);
 }
 
 static enum without_queue without_queue_of(const struct publication *pub)
@@ -107,8 +110,10 @@ static void store(struct publisher_message *m, const struct publication *pub,
     }
 
     note_target(m, pub, placement);
+    m->letter_append.fingerprint = m->append.fingerprint;
     m->without_queue = without_queue_of(pub);
-    m->open_appends = m->queues_left = (uint32_t)placement->target_count;
+    m->open_appends = (uint32_t)placement->target_count;
+    m->queues_left = (uint32_t)(placement->target_count - placement->letter_count);
     publisher_message_charge(m, placement->size * placement->target_count + placement->envelope_bytes +
                                     DECLINE_BYTES * placement->decline_count);
     if (!m->outcome.is_duplicate)
@@ -123,7 +128,8 @@ static void store(struct publisher_message *m, const struct publication *pub,
         size_t size;
         const struct record *copy =
             placer_copy_for(m->router->placer, placement, &placement->targets[i], &size);
-        appender_add(m->router, &placement->targets[i], copy, size, &m->append);
+        appender_add(m->router, &placement->targets[i], copy, size,
+                     placement->targets[i].letter.is_letter ? &m->letter_append : &m->append);
     }
 }
 
@@ -167,13 +173,20 @@ static void create_inbox(struct publisher *p, const struct publisher_message *m,
 {
     if (publisher_is_waiting(p))
         return;
-    const struct queue_meta *q = placement->lacks_inbox;
+    struct cluster *cluster = p->router->service->cluster;
+    const struct queue_meta *q =
+        placement->lacks_inbox != NULL ? placement->lacks_inbox : placement->lacks_keeper;
     p->inbox_sequence = m->sequence;
     p->inbox_owner =
         q != NULL ? subscriber_owner(p->session, q) : fan_out_held_queue_key(placement->lacks_held_queue);
     p->inbox_creation = (struct cluster_op){0};
-    if (q != NULL)
-        cluster_add_inbox(p->router->service->cluster, &p->inbox_creation, q, on_inbox_created);
+    if (placement->lacks_inbox != NULL)
+        cluster_add_inbox(cluster, &p->inbox_creation, q, on_inbox_created);
+    else if (q != NULL)
+        cluster_add_dead_letter_queue(
+            cluster, &p->inbox_creation, q,
+            declined_keeper(cluster_metadata(cluster), forwarding_guard_of(p->router->service), q).name,
+            on_inbox_created);
     else
         fan_out_create_held_queue(p->router->service, &p->inbox_creation, p->inbox_account,
                                   placement->lacks_held_queue, on_inbox_created);
@@ -254,13 +267,14 @@ static bool place(struct publisher *p, struct publisher_message *m, const struct
     struct placement placement;
     int status = find_placement(p, m, pub, &placement);
     /* The node that has chosen the recipients may know newer definitions. */
-    bool lacks_recipient =
-        m->outcome.is_duplicate && placement.target_count < fan_out_copy_count(&m->recipients);
+    bool lacks_recipient = m->outcome.is_duplicate && placement.target_count - placement.letter_count <
+                                                          fan_out_copy_count(&m->recipients);
     if ((is_missing(status) || lacks_recipient) && m->sequence > p->known_sequence) {
         catch_up(p);
         return false;
     }
-    if (status == 0 && (placement.lacks_inbox != NULL || placement.lacks_held_queue != NULL)) {
+    if (status == 0 && (placement.lacks_inbox != NULL || placement.lacks_keeper != NULL ||
+                        placement.lacks_held_queue != NULL)) {
         create_inbox(p, m, &placement);
         return false;
     }

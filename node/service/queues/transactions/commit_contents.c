@@ -20,7 +20,7 @@ struct commit_subscriber {
 
 struct declined {
     uint64_t queue_id;
-    uint32_t count;
+    uint32_t count, kept;
     UT_hash_handle hh;
 };
 
@@ -101,7 +101,7 @@ static struct commit_copy *add_copy(struct commit *c, const struct append_target
     return copy;
 }
 
-void commit_note_declined(struct commit *c, uint64_t queue_id)
+void commit_note_declined(struct commit *c, uint64_t queue_id, bool is_kept)
 {
     struct declined *d;
     HASH_FIND(hh, c->declined, &queue_id, sizeof queue_id, d);
@@ -111,6 +111,7 @@ void commit_note_declined(struct commit *c, uint64_t queue_id)
         HASH_ADD(hh, c->declined, queue_id, sizeof queue_id, d);
     }
     d->count++;
+    d->kept += is_kept;
 }
 
 static void charge_subscriber(struct commit *c, const struct session *session, struct commit_copy *copy)
@@ -146,7 +147,7 @@ static void decline_last_copy(struct commit *c, struct commit_subscriber *s)
     }
     declines_log(c->router, copy->target.queue_id,
                  "the copies for this user's queues exceed the limits of a transaction; bind fewer queues");
-    commit_note_declined(c, copy->target.queue_id);
+    commit_note_declined(c, copy->target.queue_id, false);
     list_remove(&copy->node);
     free(copy);
 }
@@ -180,14 +181,16 @@ void commit_trim_logs(struct commit *c)
     trim_subscribers(c, true, limit_value(c->router->env, LIMIT_TRANSACTION_PARTITIONS));
 }
 
-static struct declinable *add_declinable(struct commit *c, const struct placement *placement)
+/* It covers `count` of the placement's copies, of which one must be stored if `needs_queue`. */
+static struct declinable *add_declinable(struct commit *c, const struct placement *placement, size_t count,
+                                         bool needs_queue)
 {
-    if (placement->target_count == 0 || !placement_allows_declines(placement))
+    if (count == 0 || !placement_allows_declines(placement))
         return NULL;
     struct declinable *m = memory_alloc(sizeof *m);
     *m = (struct declinable){.commit = c,
                              .next = c->declinables,
-                             .declines_left = placement->target_count - placement->needs_queue,
+                             .declines_left = count - needs_queue,
                              .is_publish_subscribe = placement->is_publish_subscribe};
     c->declinables = m;
     c->bytes += sizeof *m;
@@ -203,7 +206,9 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         *error = limit_message(c->router->env, LIMIT_COMMIT_BYTES);
         return ERR_OVERLOADED;
     }
-    struct declinable *message = add_declinable(c, placement);
+    struct declinable *message = add_declinable(
+        c, placement, placement->target_count - placement->letter_count, placement->needs_queue);
+    struct declinable *letters = add_declinable(c, placement, placement->letter_count, false);
     c->single_bytes += sizeof(struct commit_copy) + placement->size;
     /* One copy of each message was admitted with the open transaction. */
     const size_t max_bytes =
@@ -216,9 +221,9 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
         const struct record *record = placer_copy_for(r->placer, placement, target, &size);
         struct commit_copy *copy =
             add_copy(c, target, NULL, record, size, placement->is_mandatory && placement->target_count == 1);
-        copy->message = message;
+        copy->message = target->letter.is_letter ? letters : message;
         copy->must_be_new = placement->needs_dedup && !is_transient(target->log_id);
-        if (message != NULL)
+        if (copy->message != NULL)
             charge_subscriber(c, placement->session, copy);
         trim_subscribers(c, false, max_bytes);
     }
@@ -228,7 +233,7 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
     if (c->bytes > max_bytes)
         return ERR_TOO_LARGE;
     for (size_t i = 0; i < placement->decline_count; i++)
-        commit_note_declined(c, placement->declines[i].queue_id);
+        commit_note_declined(c, placement->declines[i].queue_id, placement->declines[i].is_kept);
     placer_count(r->placer, placement);
     return 0;
 }
@@ -261,7 +266,7 @@ bool commit_take_declines(struct commit *c, bool counts)
 {
     while (c->declined != NULL) {
         struct declined *d = c->declined;
-        c->pending_appends += counts && declines_add(c->router, d->queue_id, d->count, &c->append);
+        c->pending_appends += counts && declines_add(c->router, d->queue_id, d->count, d->kept, &c->append);
         HASH_DEL(c->declined, d);
         free(d);
     }

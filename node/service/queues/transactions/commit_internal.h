@@ -81,7 +81,7 @@ struct commit {
 
     enum commit_stage stage;
     bool is_single, is_late, has_written, is_decided;
-    int status; /* The first error. */
+    int status;          /* The first error. */
     struct error *cause; /* Explains that error. NULL until there is one. */
 
     struct own_producer *producer; /* NULL unless it is in use. */
@@ -101,7 +101,7 @@ void commit_fail(struct commit *c, int status, const char *text);
 
 /* Gives memory to the commits that wait for it. */
 void commits_admit_waiting(struct queue_router *r);
-void commit_note_declined(struct commit *c, uint64_t queue_id);
+void commit_note_declined(struct commit *c, uint64_t queue_id, bool is_kept);
 /* Declines copies for subscribers until the number of logs fits into a transaction, if possible. */
 void commit_trim_logs(struct commit *c);
 /* Takes all declines, and has them counted if `counts`. Returns true if nothing is pending. */

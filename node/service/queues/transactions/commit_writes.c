@@ -109,7 +109,7 @@ static void on_subscriber_appended(struct append_req *req, const struct append_o
     if (is_declined) {
         m->declines_left--;
         declines_log(c->router, outcome->declined_by, outcome->text);
-        commit_note_declined(c, outcome->declined_by);
+        commit_note_declined(c, outcome->declined_by, false);
     }
     on_appended(&c->append, is_declined ? &(struct append_outcome){.offset = -1} : outcome);
 }

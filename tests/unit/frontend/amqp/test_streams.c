@@ -273,6 +273,7 @@ TEST(test_stream_declines_delayed_message)
     amqp_client_send_message(c, METHOD(BASIC_PUBLISH, .exchange = TEXT("later")), &content,
                              amqp_text_of("m"));
     assert_int_equal(amqp_client_count(c, "s"), 1);
+    amqp_client_get(c, "s.dead", "m");
 }
 
 TEST(test_largest_message_passes_through_a_stream)

@@ -213,7 +213,7 @@ TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other)
 {
     struct world *w = *state;
     subscribe(w, "reader", "closed", DENY_ALL);
-    subscribe(w, "team", "small", "max-message-bytes=5");
+    subscribe(w, "team", "small", "max-message-bytes=5;dead-letter=drop");
     subscribe(w, "team", "tasks", "");
     let_die(w, "team");
     assert_string_equal(world_ids(w, "tasks"), "0-2");
@@ -221,6 +221,24 @@ TEST(test_subscribers_decline_by_policy_and_size_and_stop_no_other)
     assert_string_equal(world_ids(w, "small"), "");
     assert_int_equal(world_moving(w, "q"), 0);
     assert_int_equal(w->declines, 6);
+}
+
+TEST(test_copy_that_is_too_large_becomes_a_dead_letter_of_its_subscriber)
+{
+    struct world *w = *state;
+    subscribe(w, "reader", "small", "max-message-bytes=5");
+    subscribe(w, "team", "tasks", "");
+    let_die(w, "team");
+    assert_string_equal(world_ids(w, "tasks"), "0-2");
+    assert_int_equal(w->requested_keeper, world_queue_id(w, "small"));
+    w->user = "reader";
+    world_create_queue(w, "small.dead", "");
+    world_publish(w, "q", 3, 2, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "small.dead"), "0-4");
+    assert_string_equal(world_ids(w, "tasks"), "0-4");
+    assert_string_equal(world_ids(w, "small"), "");
+    assert_int_equal(w->declines, 0);
 }
 
 TEST(test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user)
@@ -238,7 +256,7 @@ TEST(test_last_copy_waits_unless_a_publisher_would_lose_it_to_another_user)
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct world *w = world_start(1);
-        subscribe(w, cases[i].user, "small", "max-message-bytes=5");
+        subscribe(w, cases[i].user, "small", "max-message-bytes=5;dead-letter=drop");
         world_bind(w, "amq.direct", "small", "q");
         let_die_with(w, "team", cases[i].settings);
         assert_int_equal(world_moving(w, "q"), cases[i].waits ? 3 : 0);
@@ -265,7 +283,7 @@ TEST(test_copy_of_another_user_does_not_replace_the_owners)
 {
     struct world *w = *state;
     subscribe(w, "reader", "analytics", "");
-    subscribe(w, "team", "small", "max-message-bytes=5");
+    subscribe(w, "team", "small", "max-message-bytes=5;dead-letter=drop");
     let_die(w, "team");
     world_alter_queue(w, "small", "max-message-bytes=100");
     world_settle(w);
@@ -310,7 +328,7 @@ TEST(test_last_copy_waits_for_the_quota_of_another_user)
 TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined)
 {
     struct world *w = *state;
-    subscribe(w, "reader", "small", "max-message-bytes=5");
+    subscribe(w, "reader", "small", "max-message-bytes=5;dead-letter=drop");
     subscribe(w, "reader", "late", "");
     world_log(w, "late", 0)->has_no_leader = true;
     let_die(w, "team");
@@ -318,7 +336,7 @@ TEST(test_waiting_copy_is_not_dropped_for_a_queue_that_has_declined)
     world_publish(w, "q", 3, 1, false); /* The target has stalled, so this copy gets no leg. */
     world_run(w, 100);
     world_alter_queue(w, "small", "max-message-bytes=100");
-    world_alter_queue(w, "late", "max-message-bytes=5");
+    world_alter_queue(w, "late", "max-message-bytes=5;dead-letter=drop");
     world_log(w, "late", 0)->has_no_leader = false;
     world_settle(w);
     assert_string_equal(world_ids(w, "late"), "0-2");

@@ -174,7 +174,7 @@ TEST(test_deleted_or_unbound_target_releases_its_copies_and_repeats_no_other)
 TEST(test_election_marks_the_totals_of_the_queues_that_have_declined)
 {
     struct world *w = create_fanout(state, "max-length=0;" FANOUT);
-    create_bound(w, "small", "max-message-bytes=5");
+    create_bound(w, "small", "max-message-bytes=5;dead-letter=drop");
     fail_over(w, "q");
     world_publish(w, "q", 0, 2, false);
     world_settle(w);
@@ -307,11 +307,13 @@ TEST(test_waiting_copy_that_is_declined_goes_to_the_new_taker)
     world_create_topic(w, "t");
     world_create_queue(w, "q", "max-length=0;" FANOUT);
     create_bound(w, "ordered", "topic=t;order=key");
+    world_create_queue(w, "ordered.dead", "");
     world_publish(w, "q", 0, 5, true);
     world_run(w, 100);
     assert_int_equal(stats_of(w, "q")->waiting, 5);
     create_bound(w, "open", "");
     world_settle(w);
+    assert_string_equal(world_ids(w, "ordered.dead"), "0-4");
     assert_string_equal(world_ids(w, "open"), "0-4");
 }
 

@@ -140,6 +140,11 @@ static void runtime_create_inbox(void *rig, uint64_t queue_id)
     world_of(rig)->requested_inbox = queue_id;
 }
 
+static void runtime_create_keeper(void *rig, uint64_t queue_id)
+{
+    world_of(rig)->requested_keeper = queue_id;
+}
+
 static void runtime_declined(void *rig, uint64_t queue_id, const char *reason)
 {
     world_of(rig)->declines += reason != NULL;
@@ -167,6 +172,7 @@ static void add_log(struct world *w, uint64_t id, uint32_t partition, bool is_pr
     r->runtime.create_dead_letter_queue = runtime_create_dead_letter_queue;
     r->runtime.admit_move = runtime_admit_move;
     r->runtime.declined = runtime_declined;
+    r->runtime.create_keeper = runtime_create_keeper;
     r->runtime.create_inbox = runtime_create_inbox;
     for (unsigned i = 0; i < RIG_REPLICAS; i++) {
         r->replicas[i].log.id = id;

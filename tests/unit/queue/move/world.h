@@ -23,10 +23,11 @@ struct world {
     struct list frames;
     uint64_t now_ms, changes;
     unsigned dead_letter_queue_requests, move_frames;
-    uint64_t requested_inbox; /* The id of the queue for which a mover last requested one. */
-    unsigned declines;        /* The copies that movers have reported as declined. */
-    unsigned estimates;       /* How often they have marked the totals of a queue as estimates. */
-    uint64_t last_decliner;   /* The queue of the last of these calls. */
+    uint64_t requested_inbox;  /* The id of the queue for which a mover last requested one. */
+    uint64_t requested_keeper; /* Likewise. */
+    unsigned declines;         /* The copies that movers have reported as declined. */
+    unsigned estimates;        /* How often they have marked the totals of a queue as estimates. */
+    uint64_t last_decliner;    /* The queue of the last of these calls. */
     struct bytes text;
 
     /* The test sets these fields. */
@@ -34,8 +35,8 @@ struct world {
     bool loses_responses;
     uint64_t log_over_quota; /* This log rejects moves. */
     bool omits_engines;      /* New transient queues get none, and no engine learns of changes. */
-    const char *user; /* The owner of new queues, or NULL. */
-    uint64_t creator; /* That of new bindings. */
+    const char *user;        /* The owner of new queues, or NULL. */
+    uint64_t creator;        /* That of new bindings. */
 };
 
 struct world *world_start(uint64_t seed);

@@ -140,7 +140,9 @@ TEST(test_violation_is_declined_and_others_keep_their_order)
     assert_memory_equal(p->status, expected, sizeof expected);
     assert_string_equal(content(checked), "124");
     assert_string_equal(content(plain), "1x2y4");
-    assert_int_equal(visitor_describe(admin, checked).removed[QUEUE_RULE_DECLINED], 1);
+    assert_int_equal(visitor_describe(admin, checked).dead_lettered, 1);
+    const struct metadata *m = cluster_metadata(f.at[node].session.service->cluster);
+    assert_string_equal(content(metadata_queue(m, VHOST_DEFAULT, "checked.dead")->id), "x");
 
     reopen_publisher((struct publisher_options){.stops_at_error = true});
     publish("checked", "5x6");

@@ -110,9 +110,9 @@ TEST(test_fifo_queue_that_cannot_detect_duplicates_declines)
     assert_int_equal(
         client_run(&native, NULL, "alterQueue", "{'queue':'lax.fifo','settings':{'dedup-window':'none'}}"),
         0);
-    uint64_t dropped = (uint64_t)notifications("dropped");
+    uint64_t redriven = (uint64_t)notifications("redriven");
     OK(CALL("Publish", "&Message=m" WITH_ID("0")));
-    assert_int_equal(notifications("dropped"), dropped + 1);
+    assert_int_equal(notifications("redriven"), redriven + 1);
     assert_string_equal(drain("lax.fifo"), "");
 }
 
@@ -132,9 +132,9 @@ TEST(test_standard_queue_that_cannot_detect_duplicates_declines)
     create_sns_topic("exact.fifo", ENTRY(1, "FifoTopic", "true"));
     subscribe("native", RAW);
     assert_int_equal(client_run(&native, NULL, "putQueue", "{'queue':'native'}"), 0);
-    uint64_t dropped = (uint64_t)notifications("dropped");
+    uint64_t redriven = (uint64_t)notifications("redriven");
     OK(CALL("Publish", "&Message=m" WITH_ID("0")));
-    assert_int_equal(notifications("dropped"), dropped + 1);
+    assert_int_equal(notifications("redriven"), redriven + 1);
     assert_string_equal(drain("native"), "");
     create_queue("spare", "");
     OK(SET("RedrivePolicy", REDRIVE("spare")));

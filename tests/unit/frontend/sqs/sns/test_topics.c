@@ -58,7 +58,8 @@ TEST(test_undeliverable_message_is_redriven_or_declined)
     memset(large, 'x', 1000); /* Only the envelope exceeds the limit. */
     OK(CALL("Publish", "&Message=%s", large));
     assert_has(drain("other"), "xxx");
-    assert_int_equal(notifications("dropped"), 1);
+    assert_int_equal(notifications("dropped"), 0);
+    assert_int_equal(notifications("redriven"), 1); /* It is a dead letter of the queue. */
     OK(SET("RedrivePolicy", REDRIVE("rescue")));
     OK(CALL("Publish", "&Message=%s", large));
     assert_has(drain("rescue"), "\"Message\":\"xxx");
@@ -67,10 +68,10 @@ TEST(test_undeliverable_message_is_redriven_or_declined)
     OK(sqs_client_call(&c, "DeleteQueue", "{'QueueUrl':'small'}"));
     OK(CALL("Publish", "&Message=a"));
     assert_has(drain("rescue"), "\"Message\":\"a\"");
-    assert_int_equal(notifications("redriven"), 2);
+    assert_int_equal(notifications("redriven"), 3);
     OK(SET("RedrivePolicy", ""));
     OK(CALL("Publish", "&Message=b"));
-    assert_int_equal(notifications("dropped"), 2);
+    assert_int_equal(notifications("dropped"), 1);
     create_queue("small", "");
     OK(CALL("Publish", "&Message=c"));
     assert_has(drain("small"), "\"Message\":\"c\"");
@@ -84,7 +85,7 @@ TEST(test_undeliverable_message_is_redriven_or_declined)
         client_run(&native, NULL, "alterQueue", "{'queue':'small','settings':{'schema-validation':'id'}}"),
         0);
     OK(CALL("Publish", "&Message=e"));
-    assert_int_equal(notifications("dropped"), 3);
+    assert_int_equal(notifications("redriven"), 4);
     OK(SET("RawMessageDelivery", "true"));
     OK(SET("RedrivePolicy", REDRIVE("rescue")));
     OK(CALL("Publish", "&Message=f"));

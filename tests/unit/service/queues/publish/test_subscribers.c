@@ -101,7 +101,8 @@ static int commit(unsigned count)
 
 static uint64_t declined(uint64_t queue_id)
 {
-    return visitor_describe(admin, queue_id).removed[QUEUE_RULE_DECLINED];
+    const struct queue_stats stats = visitor_describe(admin, queue_id);
+    return stats.removed[QUEUE_RULE_DECLINED] + stats.dead_lettered;
 }
 
 static uint64_t all_declined(void)
