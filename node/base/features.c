@@ -9,6 +9,7 @@
 /* tests/next/changes.cmake has examples. */
 const struct feature_row feature_table[] = {
     {FEATURE_LEVEL_1_1, FEATURE_METADATA, .message = "PartitionRecord", .field = "added_ms"},
+    {FEATURE_LEVEL_1_1, FEATURE_METADATA, .message = "QueuesSnapshot", .field = "deleted_names"},
     {0},
 };
 

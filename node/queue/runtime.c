@@ -7,6 +7,7 @@
 #include "node/cluster/metadata/archive/metadata_archive.h"
 #include "node/cluster/metadata/changes.h"
 #include "node/cluster/metadata/log/state_machine.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "node/cluster/queue_changes.h"
 #include "node/cluster/role/role.h"
 #include "node/cluster/routing/routing_lease.h"
@@ -93,9 +94,12 @@ static void open_transient_log(struct queue_runtime *runtime, const struct queue
 {
     char name[40];
     snprintf(name, sizeof name, "transient.%" PRIu64, q->id);
+    const struct metadata *m = cluster_metadata(runtime->cluster);
+    const int64_t first_offset = loss_floor_of_queue(m, q->vhost, q->name, q->created_ms);
     const struct memory_log_options options = {.env = runtime->options.env,
                                                .id = QUEUE_LOG_TRANSIENT | q->id,
                                                .name = name,
+                                               .first_offset = first_offset,
                                                .budget = &runtime->transient_budget,
                                                .owner = q->user,
                                                .time_ms = time_ms,

@@ -169,9 +169,9 @@ static int find_original(struct served_queue *q, int64_t offset, const struct re
         return result == READ_LATER ? RECORD_LOADING : ERR_NOT_FOUND;
     struct record record;
     record_cache_decode(q->records, cached, &record);
+    const struct record stored = edit_original(&record), died = edit_original(letter);
     bool is_same = bytes_are_equal(record.key, record.key_size, letter->key, letter->key_size) &&
-                   (is_edited(letter) ||
-                    bytes_are_equal(record.value, record.value_size, letter->value, letter->value_size));
+                   bytes_are_equal(stored.value, stored.value_size, died.value, died.value_size);
     return is_same ? 0 : ERR_NOT_FOUND;
 }
 

@@ -707,6 +707,7 @@ struct queue_log *memory_log_create(const struct memory_log_options *options)
 {
     struct memory_log *m = memory_zalloc(sizeof *m);
     m->options = *options;
+    m->start_offset = m->high_watermark = m->end_offset = options->first_offset;
     m->name = memory_strdup(options->name);
     m->log = (struct queue_log){.ops = &ops,
                                 .env = options->env,

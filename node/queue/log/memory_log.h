@@ -41,6 +41,7 @@ struct memory_log_options {
     struct env *env;
     uint64_t id;
     const char *name; /* Copied. */
+    int64_t first_offset;
     /* Without memory, an append fails with ERR_OVERLOADED, or with ERR_READ_ONLY if the disk is full too. */
     struct memory_log_budget *budget;
     int64_t (*time_ms)(void *data);

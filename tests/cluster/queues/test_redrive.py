@@ -248,6 +248,66 @@ def check_attached_queue_reopens_its_records(c, api):
     assert waiting(api, "ledger.dead") == ["second"]
 
 
+def check_position_names_no_message_of_a_later_queue(c, api):
+    def bury(body):
+        api("PUT", "/queues/again", {})
+        c.tool("queue", "send", "again", body)
+        reject_next(c, api, "again")
+        (letter,) = api("GET", "/queues/again.dead/messages")["messages"]
+        return letter["offset"]
+
+    stale = [bury("first")]
+    assert stale == [0]
+    for remove in "delete again.dead", "purge again.dead", "delete again.dead":
+        c.tool("queue", *remove.split(), "--yes")
+        offset = bury("other")
+        for old in stale:
+            listed = {"messages": [{"partition": 0, "offset": old}]}
+            edit(api, "again.dead", old, 404, value="meant for the first")
+            assert api("POST", "/queues/again.dead/discard", listed)["count"] == 0
+            assert api.redrive("/queues/again.dead", listed)["moved"] == 0
+            for command in "show again ID", "edit again ID --body x", "redrive again --id ID", "purge again --yes --id ID":
+                tool = start_tool(c, *command.replace("ID", f"0:{old}").split())
+                assert f"0:{old}" in tool.communicate()[0] and tool.returncode == 1, command
+        assert (waiting(api, "again.dead"), waiting(api, "again")) == (["other"], [])
+        stale.append(offset)
+    c.tool("queue", "dead", "edit", "again", f"0:{offset}", "--body", "fixed")
+    assert waiting(api, "again") == ["fixed"]
+    assert api("GET", "/queues/again.dead")["published"] == 1
+
+
+def check_inbox_and_transient_queue_reuse_no_position(c, api):
+    api("POST", "/topics", {"name": "feed", "partitions": 1})
+    for name in "follower", "brief":
+        offsets = set()
+        for _ in range(2):
+            if name == "follower":
+                api("PUT", "/queues/follower", {"settings": {"topic": "feed"}})
+            else:
+                with contextlib.closing(amqp_client.Client(urllib.parse.urlparse(c.environment["AMQP_URL"]).port)) as client:
+                    client.call((50, 10), b"\0\0" + amqp_client.short(name) + b"\x08" + amqp_client.table({}), (50, 11))
+                assert api("GET", "/queues/brief")["transient"]
+            api("POST", f"/queues/{name}/messages", {"value": "x"})
+            offsets.add(api("GET", f"/queues/{name}/messages")["messages"][0]["offset"])
+            assert (queue := api("GET", f"/queues/{name}"))["ready"] == queue["published"] == 1, queue
+            assert values(api("POST", f"/queues/{name}/receive", {"wait_ms": 10000})["messages"]) == ["x"]
+            api("DELETE", f"/queues/{name}")
+        assert len(offsets) == 2, name
+
+
+def check_edit_reopens_no_record_of_a_later_topic(c, api):
+    for body in "broken", "another":
+        api("POST", "/topics", {"name": "visits", "partitions": 1})
+        api("PUT", "/queues/greet", {"settings": {"topic": "visits"}})
+        c.tool("produce", "visits", "--key", "k", body)
+        if body == "broken":
+            reject_next(c, api, "greet")
+            c.tool("topic", "delete", "visits", "--yes")
+    c.tool("queue", "receive", "greet")
+    assert "had no effect" in str(edit(api, "greet.dead", 0, 400, value="fixed"))
+    assert (waiting(api, "greet.dead"), waiting(api, "greet")) == (["broken"], [])
+
+
 def check_edit_keeps_the_original(c, api):
     c.tool("queue", "create", "mail")
     c.tool("queue", "send", "mail", "broken", "--key", "k", "--id", "m1", "-H", "a=1", "-H", "b=2", "-H", "correlation-id=c7")

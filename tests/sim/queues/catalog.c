@@ -1,5 +1,6 @@
 /* Follows the queue definitions in the metadata of all nodes. */
 #include "tests/sim/queues/catalog.h"
+#include "node/base/feature_level.h"
 #include "node/cluster/cluster.h"
 #include "proto/queue/policy.h"
 #include "proto/queue/profile.h"
@@ -62,6 +63,14 @@ bool catalog_is_only_one_named(struct catalog *c, const struct definition *d)
     return !d->is_deleted && catalog_first_named(c, d->name) == d;
 }
 
+bool catalog_has_unique_positions(const struct catalog *c, const char *name)
+{
+    for (size_t at = 0; at < catalog_count(c); at++)
+        if (!catalog_at(c, at)->keeps_name && strcmp(catalog_at(c, at)->name, name) == 0)
+            return false;
+    return true;
+}
+
 const struct definition *catalog_any_queue(const struct catalog *c)
 {
     size_t at = sim_random(c->cluster->sim, catalog_count(c) + 1);
@@ -109,6 +118,7 @@ static void read_queue(void *data, const struct queue_meta *q)
     struct definition *d = catalog_find(r->catalog, q->id);
     if (d == NULL)
         d = add_definition(r->catalog, q);
+    d->keeps_name |= metadata_feature_level(r->metadata) >= FEATURE_LEVEL_1_1 && q->owner.session_id == 0;
     struct queue_settings *s = &d->settings;
     if (s->rate != QUEUE_NO_LIMIT && (q->settings.rate == QUEUE_NO_LIMIT || q->settings.rate > s->rate))
         s->rate = q->settings.rate;
@@ -224,6 +234,8 @@ void catalog_read_node(struct catalog *c, const struct sim_node *n)
 {
     const struct metadata *m = cluster_metadata(n->node->cluster);
     unsigned i = n->slot;
+    if (c->first_id_at_level_1_1 == 0 && metadata_feature_level(m) >= FEATURE_LEVEL_1_1)
+        c->first_id_at_level_1_1 = metadata_last_queue_id(m) + 1;
     if (c->seen[i].incarnation == n->incarnation && c->seen[i].version == metadata_queues_version(m))
         return;
     c->seen[i].incarnation = n->incarnation;

@@ -56,6 +56,7 @@ struct definition {
     uint64_t log_ids[HISTORY_PARTITIONS];
     uint64_t inbox_log_id; /* 0 if it has none. */
     bool is_deleted;       /* True once some node has applied the deletion. */
+    bool keeps_name;       /* It has existed at a feature level at which a deletion remembers its name. */
     int64_t seek_limit;    /* All offsets that the operator has requested in seeks are below it. */
 };
 
@@ -80,6 +81,7 @@ struct catalog {
         definitions; /* An array of pointers, in the order of the ids. A restore skips 2^32 of those. */
     struct route routes[ROUTES_MAX];
     unsigned route_count;
+    uint64_t first_id_at_level_1_1; /* The queues from this id on were created at that level. 0 before it. */
     struct {
         unsigned incarnation;
         uint64_t version;
@@ -101,6 +103,13 @@ struct definition *catalog_find(const struct catalog *c, uint64_t id); /* Return
 const struct definition *catalog_first_named(const struct catalog *c, const char *name);
 /* Returns true if a request with the queue's name can reach no other queue, on any node. */
 bool catalog_is_only_one_named(struct catalog *c, const struct definition *d);
+/* Returns true if no two queues with this name may have a message at the same position. */
+bool catalog_has_unique_positions(const struct catalog *c, const char *name);
+/* Returns true if each node that knows the queue has FEATURE_LEVEL_1_1. */
+static inline bool catalog_began_at_level_1_1(const struct catalog *c, const struct definition *d)
+{
+    return c->first_id_at_level_1_1 != 0 && d->id >= c->first_id_at_level_1_1;
+}
 /* Returns a random queue that is not deleted, or NULL if the draw finds none. */
 const struct definition *catalog_any_queue(const struct catalog *c);
 /* Returns the queue whose private log or inbox this is, or NULL. */

@@ -2,7 +2,6 @@
 #include "tests/sim/queues/operator.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/definitions.h"
-#include "proto/crc32c.h"
 #include "proto/error.h"
 #include "proto/security/base64.h"
 #include "proto/util/memory.h"
@@ -401,11 +400,6 @@ static void on_edited(void *data, int status, const uint8_t *header, size_t size
     verifier_count(q->log->verifier, "queue_edits_rejected", is_rejected);
 }
 
-static uint64_t name_bit(const char *name)
-{
-    return UINT64_C(1) << crc32c(0, name, strlen(name)) % 64;
-}
-
 /* Two editors give a dead letter bodies of different sizes at the same time. */
 static void edit_dead_letter(struct queue_operator *o)
 {
@@ -416,9 +410,9 @@ static void edit_dead_letter(struct queue_operator *o)
                                  letter->origin->storage == QUEUE_ATTACHED && draw(o, 2) == 0
                              ? letter->origin->name
                              : plan_any_target(o->plan)->name;
-    if (letter == NULL || strcmp(target, d->name) == 0 || (o->deleted_names & name_bit(d->name)) != 0)
+    if (letter == NULL || strcmp(target, d->name) == 0 ||
+        !catalog_has_unique_positions(&o->verifier->catalog, d->name))
         return;
-    o->edited_names |= name_bit(d->name);
     struct edit edit = {replay_queue_at(o->verifier, d, ref.partition, ref.offset),
                         ref.offset % INBOX_FIRST_OFFSET, 0};
     replay_copy(edit.queue, edit.offset)->edit_rounds++;
@@ -489,7 +483,7 @@ static void change_at_random(struct queue_operator *o, const struct definition *
         fates_allow_purge(o->verifier, d->name);
         begin(o, "queues_purged", d->name, NULL);
         change_queue(o, "purgeQueue", d->name, NULL, 0);
-    } else if ((o->edited_names & name_bit(d->name)) == 0) {
+    } else {
         operator_delete(o, d->name);
     }
 }
@@ -518,7 +512,6 @@ void operator_delete(struct queue_operator *o, const char *queue)
 {
     if (!is_ready(o))
         return;
-    o->deleted_names |= name_bit(queue);
     begin(o, "queues_deleted", queue, NULL);
     change_queue(o, "deleteQueue", queue, NULL, 0);
 }

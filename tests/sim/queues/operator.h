@@ -13,9 +13,6 @@ struct queue_operator {
     struct queue_verifier *verifier;
     struct plan *plan;
     struct workload *workload;
-    /* A bit for each queue's name. An edit names its letter by queue and offset, so a late one would replace
-     * another message in a queue that has been deleted and created again. No name gets both requests. */
-    uint64_t edited_names, deleted_names;
     unsigned setup_steps;  /* The number of confirmed steps that precede the queues. */
     unsigned bindings_due; /* The number of bindings to add before the next other change. */
     bool has_dedup_topic;

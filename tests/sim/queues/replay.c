@@ -458,16 +458,40 @@ static void apply_marker(struct log_model *log, const struct marker *marker)
     bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
 }
 
-static void apply_skip(struct log_model *log, const struct batch_header *header)
+static void apply_skip(struct log_model *log, int64_t first, int64_t end)
 {
     if (log->skip_count == sizeof log->skips / sizeof *log->skips) {
         VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": the log keeps skipping", log->name,
                       log->index);
         return;
     }
-    log->skips[log->skip_count].first = header->base_offset;
-    log->skips[log->skip_count++].last = batch_next_offset(header) - 1;
+    log->skips[log->skip_count].first = first;
+    log->skips[log->skip_count++].last = end - 1;
     bytes_append(&log->records, &(struct record_model){.is_hole = true}, sizeof(struct record_model));
+}
+
+void replay_begin_at(struct log_model *log, int64_t offset)
+{
+    if (offset > 0)
+        apply_skip(log, 0, offset);
+}
+
+/* A request names a message by its queue's name and its position, and can arrive at any later time. */
+static void check_first_position(struct log_model *log, const struct definition *owner, int64_t offset)
+{
+    struct queue_verifier *v = log->verifier;
+    const int64_t position = offset + (owner->inbox_log_id == log->id ? INBOX_FIRST_OFFSET : 0);
+    for (size_t at = 0; catalog_at(&v->catalog, at) != owner; at++) {
+        const struct definition *d = catalog_at(&v->catalog, at);
+        const struct queue_model *q = d->keeps_name && strcmp(d->name, owner->name) == 0
+                                          ? replay_queue_at(v, d, log->partition, position)
+                                          : NULL;
+        verifier_count(v, "queue_names_reused", q != NULL);
+        if (q != NULL && q->log->is_private && offset < replay_end(q->log) &&
+            !replay_record(q->log, offset)->is_hole)
+            VERIFIER_FAIL(v, "log %s: offset %" PRId64 " has named a message of an earlier queue %s",
+                          log->name, offset, d->name);
+    }
 }
 
 static const struct definition *owner_of(const struct log_model *log)
@@ -499,10 +523,13 @@ void replay_apply_batch(struct log_model *log, uint64_t index, const struct slic
     bool is_marker = batch_is_marker(&reader.header) && marker_decode(batch->data, batch->size, &marker) == 0;
     bool is_undecided = !is_marker && batch_is_transactional(&reader.header);
     if (batch_is_skip(&reader.header))
-        apply_skip(log, &reader.header);
+        apply_skip(log, reader.header.base_offset, batch_next_offset(&reader.header));
     if (is_marker)
         apply_marker(log, &marker);
     while (!is_marker && batch_reader_next(&reader, &record) == 1) {
+        if (!log->has_records && arrival.owner != NULL)
+            check_first_position(log, arrival.owner, record.offset);
+        log->has_records = true;
         add_record(log, &record);
         if (!is_undecided)
             accept_record(log, &record, &arrival);

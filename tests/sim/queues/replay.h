@@ -112,7 +112,7 @@ struct log_model {
     uint32_t partition;
     char name[48];
     bool is_private;
-    bool has_size_limit;
+    bool has_size_limit, has_records;
     uint64_t open_limit; /* Limit on the open messages of a queue. */
 
     uint64_t index;      /* Of the last entry that was replayed. */
@@ -142,6 +142,8 @@ struct log_model {
 
 struct log_model *replay_find(const struct queue_verifier *v, uint64_t log_id); /* NULL if it is unknown. */
 void replay_add(struct queue_verifier *v, struct log_model *log);
+/* Lets a log in memory begin at this offset. */
+void replay_begin_at(struct log_model *log, int64_t offset);
 /* These two ignore an entry that was replayed before. */
 void replay_apply_batch(struct log_model *log, uint64_t index, const struct slice *batch);
 void replay_apply_state(struct log_model *log, uint64_t index, const void *entry, size_t size);

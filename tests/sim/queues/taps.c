@@ -431,6 +431,8 @@ static struct log_model *model_of(struct queue_verifier *v, const struct queue_l
                             .open_limit = env_threshold(log->env, THRESHOLD_OPEN_MESSAGES, UINT32_MAX,
                                                         open_messages_limit(log->env))};
     snprintf(m->name, sizeof(m->name), "%s", log->name);
+    if (log->has_gaps)
+        replay_begin_at(m, log->ops->start_offset(log));
     replay_add(v, m);
     return m;
 }

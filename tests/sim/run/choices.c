@@ -138,7 +138,7 @@ bool run_has_queues(const struct run_options *o)
                is_between(o->sabotage, SABOTAGE_POLICY_TTL_TAKES_BACKLOG, SABOTAGE_PUBLISH_REPEATED) ||
                is_between(o->sabotage, SABOTAGE_QUEUE_TXN_SENDS_EARLY, SABOTAGE_QUEUE_TXN_ACKS_LOST) ||
                is_between(o->sabotage, SABOTAGE_IN_FLIGHT_UNLIMITED, SABOTAGE_POLICY_ONLY_FOR_NEW) ||
-               is_between(o->sabotage, SABOTAGE_EDIT_CONFLICT_HIDDEN, SABOTAGE_TAIL_SKIPS) ||
+               is_between(o->sabotage, SABOTAGE_POSITIONS_REUSED, SABOTAGE_TAIL_SKIPS) ||
                is_between(o->sabotage, SABOTAGE_HIGH_PRIORITIES_EQUAL, SABOTAGE_EDIT_IGNORED) ||
                o->sabotage == SABOTAGE_REOPENED_WITHOUT_KEY ||
                o->sabotage == SABOTAGE_CONSUMER_SELECTOR_IGNORED ||

@@ -103,6 +103,7 @@ static void apply_command(struct metadata_log *g, uint64_t index, const struct b
     apply_target(g)->queues->skips_existing_queues =
         env_sabotaged(g->options.env, SABOTAGE_POLICY_ONLY_FOR_NEW);
     apply_target(g)->queues->hides_deletions = env_sabotaged(g->options.env, SABOTAGE_DELETION_UNNOTICED);
+    apply_target(g)->queues->reuses_positions = env_sabotaged(g->options.env, SABOTAGE_POSITIONS_REUSED);
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
     g->metadata->removal_logger = g->logs_removals ? g->options.logger : NULL;
     int result = metadata_apply(apply_target(g), record->value, record->value_size);

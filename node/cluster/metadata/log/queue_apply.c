@@ -12,6 +12,7 @@
 #include "node/cluster/metadata/queues/removals.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "node/cluster/metadata/queues/subscription.h"
+#include "node/cluster/metadata/recovery/loss.h"
 #include "proto/error.h"
 #include "proto/label.h"
 #include "proto/queue/binding_filter.h"
@@ -66,20 +67,22 @@ static uint32_t rules_of(const Flotilla__QueueRecord *record)
     return record->management != NULL ? record->management->rules : 0;
 }
 
-static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t queue_id)
+static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change,
+                             const Flotilla__QueueRecord *queue)
 {
     char name[TOPIC_NAME_MAX + 1];
     if (change->topic == NULL)
         return change->placement_error == ERR_INVALID_REPLICATION ? ERR_INVALID_REPLICATION
                                                                   : ERR_INVALID_PARTITIONS;
-    snprintf(name, sizeof name, PRIVATE_TOPIC_PREFIX "%" PRIu64, queue_id);
+    snprintf(name, sizeof name, PRIVATE_TOPIC_PREFIX "%" PRIu64, queue->id);
     Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
     topic.name = name;
     topic.id = change->topic->id;
     topic.partitions = change->topic->partitions;
     topic.n_partitions = change->topic->n_partitions;
     topic.wanted_replicas = change->topic->wanted_replicas;
-    topic.queue_id = queue_id;
+    topic.queue_id = queue->id;
+    topic.offset_floor = loss_floor_of_queue(m, queue->vhost, queue->name, queue->created_ms);
     return tables_create_topic(m, &topic);
 }
 
@@ -90,7 +93,7 @@ static int add_inbox(struct metadata *m, const Flotilla__CreateQueue *change)
         return ERR_UNKNOWN_QUEUE;
     if (q->meta.inbox != NULL)
         return 0;
-    int rc = add_private_topic(m, change, q->meta.id);
+    int rc = add_private_topic(m, change, q->record);
     if (rc != 0)
         return rc;
     Flotilla__QueueRecord record = *q->record;
@@ -154,7 +157,7 @@ static int create_queue(struct metadata *m, const Flotilla__MetadataCommand *com
     } else if (settings.is_stream) {
         record.topic_id = change->queue->topic_id;
     } else if (record.owner_node_id == 0) {
-        if ((rc = add_private_topic(m, change, record.id)) != 0)
+        if ((rc = add_private_topic(m, change, &record)) != 0)
             return rc;
         record.topic_id = change->topic->id;
     }

@@ -1,6 +1,7 @@
 /* Encodes and decodes the definitions in a metadata snapshot. Decoding validates each record, but does not
  * apply the limits on the size of the tables, which only restrict changes. */
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/deleted_names.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/queues/saved_cursors.h"
 #include "proto/error.h"
@@ -41,6 +42,8 @@ void queues_pack_init(Flotilla__QueuesSnapshot *s, const struct queue_tables *t)
     s->n_saved_cursors = t->saved_cursors.count;
     s->receipts = (Flotilla__QueueReceipt **)t->receipts;
     s->n_receipts = t->receipt_count;
+    if (t->deleted_names != NULL)
+        s->deleted_names = (ProtobufCBinaryData){DELETED_NAMES_BYTES, t->deleted_names};
 }
 
 void queues_pack_close(Flotilla__QueuesSnapshot *s)
@@ -55,7 +58,8 @@ void queues_pack_close(Flotilla__QueuesSnapshot *s)
 int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
 {
     struct queue_tables *t = m->queues;
-    bool is_valid = s->n_receipts <= RECEIPTS_MAX;
+    bool is_valid = s->n_receipts <= RECEIPTS_MAX &&
+                    (s->deleted_names.len == 0 || s->deleted_names.len == DELETED_NAMES_BYTES);
     for (size_t i = 0; is_valid && i < s->n_vhosts; i++)
         is_valid = (strcmp(s->vhosts[i]->name, VHOST_DEFAULT) == 0 ||
                     tables_add_vhost(t, s->vhosts[i]->name) == 0) &&
@@ -80,6 +84,8 @@ int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
     if (!is_valid || s->last_queue_id < t->last_queue_id || s->last_queue_id >= QUEUE_LOG_TRANSIENT / 2)
         return ERR_CORRUPT;
     t->last_queue_id = s->last_queue_id;
+    if (s->deleted_names.len > 0)
+        t->deleted_names = memory_dup(s->deleted_names.data, DELETED_NAMES_BYTES);
     tables_commit_policies(m);
     return 0;
 }

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/queues/binding_filter.h"
+#include "node/cluster/metadata/queues/deleted_names.h"
 #include "node/cluster/metadata/queues/holdings.h"
 #include "node/cluster/metadata/queues/streams.h"
 #include "node/cluster/metadata/queues/subscription.h"
@@ -792,6 +793,7 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue, const Fl
     remove_doomed(t, &removal);
     tables_unmatch_queue(t, queue);
     set_dead_letter_target(queue, NULL);
+    deleted_names_add(m, &queue->meta);
     if (!SABOTAGED(t->hides_deletions))
         tables_list_change(t->changes, (struct listed_change){.id = queue->meta.id});
     sorted_set_remove(&t->with_jobs, &queue->meta.id, compare_queue_id);
@@ -900,6 +902,7 @@ void queue_tables_close(struct queue_tables *t)
     sorted_set_clear(&t->groups, definition_free);
     sorted_set_clear(&t->holdings, free);
     sorted_set_clear(&t->saved_cursors, definition_free);
+    free(t->deleted_names);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }

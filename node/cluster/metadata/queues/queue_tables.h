@@ -105,12 +105,14 @@ struct queue_tables {
     struct sorted_set transient;     /* The transient queues, by owner and id. */
     struct sorted_set groups;        /* Flotilla__GroupSettingsRecord, by name. */
     struct sorted_set saved_cursors; /* Flotilla__SavedCursor; see saved_cursors.h. */
+    uint8_t *deleted_names;          /* NULL before the first one; see deleted_names.h. */
     size_t exchange_count, binding_count;
     size_t policy_count, policy_conflicts; /* The second one counts queues. */
     bool has_new_policy;                   /* The command that is being applied has changed a policy. */
     bool may_have_stale;                   /* False if no virtual host has stale objects. */
     size_t next_vhost;                     /* The index at which the next refresh begins. */
     bool hides_deletions;                  /* Only for SABOTAGE_DELETION_UNNOTICED. */
+    bool reuses_positions;                 /* Only for SABOTAGE_POSITIONS_REUSED. */
     bool skips_existing_queues;            /* Only for SABOTAGE_POLICY_ONLY_FOR_NEW. */
     size_t bytes;                          /* The total size of the records. */
     struct sorted_set holdings;            /* Only queues/holdings.c changes this field and the previous. */

@@ -5,6 +5,7 @@
 #include "node/base/logger.h"
 #include "node/cluster/metadata/access/access_tables.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/metadata/queues/deleted_names.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
 #include "proto/kafka/migration.h"
@@ -57,6 +58,11 @@ int64_t loss_floor_of_new_log(const struct metadata *m, int64_t own_floor)
     if (own_floor <= 0 || own_floor > m->recovery.offset_floor)
         return max_i64(own_floor, m->recovery.offset_floor);
     return next_floor(m, &(Flotilla__Loss){.time_ms = time_of(own_floor)});
+}
+
+int64_t loss_floor_of_queue(const struct metadata *m, const char *vhost, const char *name, int64_t created_ms)
+{
+    return deleted_names_has(m, vhost, name) ? offset_after_loss(created_ms, 0) : 0;
 }
 
 struct log_floor loss_floor_of_log(const struct topic_meta *topic, const struct partition_meta *partition)

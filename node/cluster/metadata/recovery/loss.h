@@ -52,6 +52,10 @@ int64_t offset_after_loss(int64_t time_ms, int64_t end_offset);
 /* Returns the offset floor of a log that is added to `m`. `own_floor` is 0, or a result of offset_after_loss
  * if the log has a lost continuation of its own. */
 int64_t loss_floor_of_new_log(const struct metadata *m, int64_t own_floor);
+/* Returns the own floor for a new log of a queue that was created at `created_ms`. It is 0 unless a deleted
+ * queue may have had the name (queues/deleted_names.h). */
+int64_t loss_floor_of_queue(const struct metadata *m, const char *vhost, const char *name,
+                            int64_t created_ms);
 
 /* Returns the lowest term in which a log with this offset floor may have a leader, or 0. */
 uint64_t loss_term_floor(int64_t offset_floor);
