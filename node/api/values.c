@@ -82,7 +82,7 @@ static bool is_binary(const unsigned char *data, size_t size)
     return controls > size / ESCAPE_BYTES || memchr(data, 0, size) != NULL;
 }
 
-static void set_bytes(json_t *object, const char *name, const void *data, size_t size)
+void value_set_bytes(json_t *object, const char *name, const void *data, size_t size)
 {
     char member[32];
     if (data == NULL)
@@ -113,12 +113,12 @@ json_t *value_of_record(const struct record *record)
     json_t *object = json_pack("{sI sI}", "offset", (json_int_t)record->offset, "timestamp_ms",
                                (json_int_t)record->timestamp_ms);
     json_t *headers = json_array();
-    set_bytes(object, "key", record->key, record->key_size);
-    set_bytes(object, "value", record->value, record->value_size);
+    value_set_bytes(object, "key", record->key, record->key_size);
+    value_set_bytes(object, "value", record->value, record->value_size);
     for (size_t i = 0; i < shown_headers(record); i++) {
         json_t *header = json_object();
-        set_bytes(header, "name", record->headers[i].key, record->headers[i].key_size);
-        set_bytes(header, "value", record->headers[i].value, record->headers[i].value_size);
+        value_set_bytes(header, "name", record->headers[i].key, record->headers[i].key_size);
+        value_set_bytes(header, "value", record->headers[i].value, record->headers[i].value_size);
         json_array_append_new(headers, header);
     }
     json_object_set_new(object, "headers", headers);
@@ -134,7 +134,7 @@ static void add_event(void *history, const struct history_event *event)
     for (size_t i = 0; i < event->replaced_count; i++) {
         char part[HISTORY_PART_SIZE];
         json_t *item = json_pack("{so}", "part", value_of_text(history_part(&event->replaced[i], part)));
-        set_bytes(item, "value", event->replaced[i].value, event->replaced[i].value_size);
+        value_set_bytes(item, "value", event->replaced[i].value, event->replaced[i].value_size);
         json_array_append_new(replaced, item);
     }
     json_array_append_new(history, json_pack("{sI so so*}", "time_ms", (json_int_t)event->time_ms, "text",

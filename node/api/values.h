@@ -10,6 +10,8 @@
 json_t *value_of_text(const char *text);
 /* Returns a new list of the hosts of these nodes, each once. */
 json_t *value_of_ids(const uint32_t *ids, size_t count);
+/* Sets the member NAME or NAME_base64, unless `data` is NULL. */
+void value_set_bytes(json_t *object, const char *name, const void *data, size_t size);
 /* Returns a new object with the members of RECORD_FIELDS, except those that decoding.h adds. */
 json_t *value_of_record(const struct record *record);
 /* Estimates the memory of that object, in bytes. */

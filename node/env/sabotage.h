@@ -250,6 +250,7 @@
     X(DAMAGE_FORGOTTEN, "damage in the archive is no longer reported although restore points need it")       \
     X(DAMAGE_UNREPAIRED, "the backup does not replace a damaged object")                                     \
     X(POSITIONS_REUSED, "a queue that is created again gives the positions of old messages to new ones")     \
+    X(EDIT_UNRECORDED, "the history of a reopened message omits its edit")                                   \
     X(EDIT_CONFLICT_HIDDEN, "an edit is confirmed although another request has taken the dead letter")       \
     X(DELETION_UNNOTICED, "the list of changes of the metadata omits a deleted queue")                       \
     X(HOLDER_MISNAMED, "a leased message is attributed to another holder")                                   \

@@ -31,3 +31,13 @@ void utf8_repair(char *text)
     for (size_t at = utf8_span(text, size); at < size; at += utf8_span(text + at, size - at))
         text[at] = '?';
 }
+
+size_t utf8_cut(const void *data, size_t size, size_t max)
+{
+    const unsigned char *bytes = data;
+    if (size <= max)
+        return size;
+    for (size = max; size > max - 3 && (bytes[size] & 0xc0) == 0x80;)
+        size--;
+    return size;
+}

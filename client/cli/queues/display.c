@@ -87,7 +87,7 @@ static char *text_of(const void *data, size_t size)
     return text;
 }
 
-void display_preview_cell(struct cli_table *table, const void *data, size_t size)
+char *display_preview(const void *data, size_t size)
 {
     const unsigned char *bytes = data;
     size_t shown = 0;
@@ -96,7 +96,13 @@ void display_preview_cell(struct cli_table *table, const void *data, size_t size
     while (shown > 0 && shown < size && (bytes[shown] & 0xc0) == 0x80) /* Do not split a UTF-8 character. */
         shown--;
     char *text = text_of(data, shown);
-    cli_table_cell(table, "%s%s", text, shown < size ? "..." : "");
+    return shown < size ? strcat(memory_realloc(text, strlen(text) + sizeof "..."), "...") : text;
+}
+
+void display_preview_cell(struct cli_table *table, const void *data, size_t size)
+{
+    char *text = display_preview(data, size);
+    cli_table_cell(table, "%s", text);
     free(text);
 }
 

@@ -20,6 +20,8 @@ const char *display_state(const struct flotilla_message *message);
 
 /* Adds a cell with the beginning of the bytes, which may be NULL. */
 void display_preview_cell(struct cli_table *table, const void *data, size_t size);
+/* Returns the text of that cell, which the caller frees. */
+char *display_preview(const void *data, size_t size);
 void display_header_cell(struct cli_table *table, const struct flotilla_message *message, const char *name);
 /* Prints a line of a description, with the values of consecutive lines aligned. */
 void display_field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -5,6 +5,7 @@
 #include "client/cli/util/operation.h"
 #include "proto/security/base64.h"
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { COLUMNS = 5, TEXT_SIZE = 640, ERROR_SIZE = 400, VALUE_MAX = 4096 };
@@ -71,6 +72,19 @@ static void append_member(char text[TEXT_SIZE], const char *prefix, const char *
         snprintf(text + strlen(text), TEXT_SIZE - strlen(text), "%s%s", prefix, value);
 }
 
+/* Adds a cell with the start of the value of a message or an edit. */
+static void add_preview(struct cli_table *table, const char *prefix, const json_t *m)
+{
+    const json_t *text = cli_member(m, "value"), *binary = cli_member(m, "value_base64");
+    char bytes[VALUE_MAX];
+    ssize_t size =
+        base64_decode(cli_member_text(binary, ""), json_string_length(binary), bytes, sizeof(bytes));
+    char *preview = size > 0 ? display_preview(bytes, (size_t)size)
+                             : display_preview(json_string_value(text), json_string_length(text));
+    cli_table_cell(table, "%s%s", prefix, preview);
+    free(preview);
+}
+
 static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms)
 {
     char text[TEXT_SIZE] = "", error[ERROR_SIZE], age[DISPLAY_TEXT_SIZE];
@@ -84,6 +98,9 @@ static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms
         append_member(text, "",
                       strcmp(type, "unknown") == 0 ? "unknown: events are missing" : readable(type));
     append_member(text, ": ", readable(reason));
+    for (size_t i = 0; i < json_array_size(cli_member(e, "changed")); i++)
+        append_member(text, i == 0 ? ": " : ", ",
+                      cli_member_text(json_array_get(cli_member(e, "changed"), i), ""));
     append_member(text, " to ", consumer);
     append_member(text,
                   !is_delivery          ? " by "
@@ -102,6 +119,8 @@ static void add_event(struct cli_table *table, const json_t *e, int64_t first_ms
     for (unsigned i = 2; i < COLUMNS; i++)
         cli_table_cell(table, "%s", "");
     cli_table_cell(table, "    %s", text);
+    if (cli_member(e, "value") != NULL || cli_member(e, "value_base64") != NULL)
+        add_preview(detail_row(table), "      new body: ", e);
 }
 
 static void add_queue(struct cli_table *table, const json_t *queue, int64_t first_ms)
@@ -139,18 +158,6 @@ static void add_history(struct cli_table *table, const json_t *m)
         cli_table_cell(detail_row(table), "  error: %s", first_line(error, cli_member_text(m, "dead_error")));
 }
 
-static void add_preview(struct cli_table *table, const json_t *m)
-{
-    const json_t *text = cli_member(m, "value"), *binary = cli_member(m, "value_base64");
-    char bytes[VALUE_MAX];
-    ssize_t size =
-        base64_decode(cli_member_text(binary, ""), json_string_length(binary), bytes, sizeof(bytes));
-    if (size > 0)
-        display_preview_cell(table, bytes, (size_t)size);
-    else
-        display_preview_cell(table, json_string_value(text), json_string_length(text));
-}
-
 static void add_message(struct cli_table *table, const json_t *m, int64_t first_ms)
 {
     char name[TEXT_SIZE], age[DISPLAY_TEXT_SIZE], id[DISPLAY_TEXT_SIZE];
@@ -163,7 +170,7 @@ static void add_message(struct cli_table *table, const json_t *m, int64_t first_
     cli_table_cell(table, "%s %s", cli_member_text(m, "kind"), scoped_name(name, m));
     cli_table_cell(table, "%s", display_item_id(id, m));
     if (cli_member_is_true(m, "stored"))
-        add_preview(table, m);
+        add_preview(table, "", m);
     else
         cli_table_cell(table, "%s", "(only its history was found)");
     if (cli_member(m, "transaction") != NULL)

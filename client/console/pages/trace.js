@@ -22,11 +22,16 @@ function deathOf({ event, deaths: [latest], dead_deliveries: attempts, dead_erro
   return latest && `Failed in ${latest.queue}${after} (${fmt.words(latest.reason)})${error ? `: ${error}` : ''}`;
 }
 
-function eventDetail({ type, time_ms: time, delivery, user, consumer, address, reason = '', error, until_ms: until }) {
+function eventDetail(event) {
+  const { type, time_ms: time, delivery, user, consumer, address, reason = '', error, until_ms: until, changed } = event;
   if (type === 'unknown') return 'Events have expired, or were not recorded.';
   if (type === 'waiting') return `for ${fmt.duration(until - time)}`;
   const name = user !== 'ANONYMOUS' && user;
   if (type === 'delivered') return [`attempt ${delivery}`, consumer, name, address].filter(Boolean).join(' · ');
+  if (changed) {
+    return html`${[changed.join(', '), name && `by ${name}`].filter(Boolean).join(' · ')}
+      ${changed.includes('body') && html` · new body: <span class="mono">${fmt.valueLine(event)}</span>`}`;
+  }
   return [REASONS[reason] ?? fmt.words(reason), name && `by ${name}`, error].filter(Boolean).join(' · ');
 }
 

@@ -13,17 +13,20 @@ static const struct field group_fields[] = {
 
 static const struct field event_fields[] = {
     STRING("type", REQUIRED,
-           "delivered, failed, released, waiting, moving, reopened, acknowledged, dead_lettered, redriven, "
-           "removed, duplicate_dropped, or unknown for a gap."),
+           "delivered, failed, released, waiting, moving, edited, reopened, acknowledged, dead_lettered, "
+           "redriven, removed, duplicate_dropped, or unknown for a gap."),
     INTEGER("time_ms", OPTIONAL | CLUSTER_TIME, "Absent for a gap."),
     INTEGER("delivery", OPTIONAL, "The number of a delivery."),
     STRING("user", OPTIONAL,
-           "The consumer's user, or the one who has removed the message. Absent if hidden."),
+           "The consumer's user, or the one who has edited or removed the message. Absent if hidden."),
     STRING("consumer", OPTIONAL, "The consumer's name or client id."),
     STRING("address", OPTIONAL, "The consumer's address."),
     STRING("reason", OPTIONAL, "Why it has failed or become a dead letter, or the rule that has removed it."),
     STRING("error", OPTIONAL, "The first 512 bytes of the consumer's error text."),
     INTEGER("until_ms", OPTIONAL | CLUSTER_TIME, "The end of a wait."),
+    STRING("changed", OPTIONAL | LIST, "For an edit, what differs from the original: body, key or headers."),
+    STRING("value", OPTIONAL, "The first 2 KiB of an edited body, which later deliveries have, as text."),
+    STRING("value_base64", OPTIONAL, "The same, if it is binary."),
     NAMED("TraceEvent"),
 };
 
@@ -116,13 +119,26 @@ static json_t *value_of_content(struct api_call *call, const Flotilla__Trace__Me
                                             .header_count = m->n_headers});
 }
 
+static void set_edit(json_t *event, const Flotilla__Trace__Event *e)
+{
+    json_t *changed = json_array();
+    for (size_t i = 0; i < e->n_changed; i++)
+        json_array_append_new(changed, json_string(e->changed[i]));
+    json_object_set_new(event, "changed", changed);
+    value_set_bytes(event, "value", bytes_of(e->value, e->has_value), e->value.len);
+}
+
 static json_t *value_of_event(const Flotilla__Trace__Event *e)
 {
-    return json_pack("{ss so* so* so* so* so* so* so* so*}", "type", e->type, "time_ms",
-                     integer_from(e->time_ms, 1), "delivery", integer_from(e->delivery, 1), "user",
-                     text_unless_empty(e->user), "consumer", text_unless_empty(e->consumer), "address",
-                     text_unless_empty(e->address), "reason", text_unless_empty(e->reason), "error",
-                     text_unless_empty(e->error), "until_ms", integer_from(e->until_ms, 1));
+    json_t *event =
+        json_pack("{ss so* so* so* so* so* so* so* so*}", "type", e->type, "time_ms",
+                  integer_from(e->time_ms, 1), "delivery", integer_from(e->delivery, 1), "user",
+                  text_unless_empty(e->user), "consumer", text_unless_empty(e->consumer), "address",
+                  text_unless_empty(e->address), "reason", text_unless_empty(e->reason), "error",
+                  text_unless_empty(e->error), "until_ms", integer_from(e->until_ms, 1));
+    if (e->n_changed > 0)
+        set_edit(event, e);
+    return event;
 }
 
 static json_t *value_of_queue(const Flotilla__Trace__Queue *q)

@@ -200,6 +200,22 @@ static void add_end(struct story *s, const struct message_event *from)
     name_client(s, from, e);
 }
 
+static void add_edit(struct story *s, const struct message_event *from)
+{
+    static const char *const parts[] = {
+        [EDITED_BODY] = "body", [EDITED_KEY] = "key", [EDITED_HEADERS] = "headers"};
+    Flotilla__Trace__Event *e = append(s, "edited", from->time_ms);
+    for (unsigned part = EDITED_BODY; part <= EDITED_HEADERS; part *= 2) {
+        if ((from->cause & part) == 0)
+            continue;
+        e->changed = findings_grow(s->findings, e->changed, e->n_changed);
+        e->changed[e->n_changed++] = (char *)parts[part];
+    }
+    e->has_value = (from->cause & EDITED_BODY) != 0;
+    e->value = (ProtobufCBinaryData){from->body.size, (uint8_t *)copy_of(s, from->body)};
+    name_client(s, from, e);
+}
+
 static void add_event(struct story *s, const struct message_event *from)
 {
     Flotilla__Trace__Event *e;
@@ -226,8 +242,12 @@ static void add_event(struct story *s, const struct message_event *from)
         append(s, "waiting", from->time_ms)->until_ms = from->other_ms;
         break;
     case MESSAGE_DEPARTING:
-        append(s, "moving", from->time_ms)->reason = reason_text(message_departure_reason(from->cause));
+        append(s, "moving", from->time_ms)->reason =
+            reason_text(from->cause == DEPARTURE_EDITED ? "edited" : message_departure_reason(from->cause));
         break;
+    case MESSAGE_EDITED:
+        add_edit(s, from);
+        return; /* It precedes a reopening, which still needs the number of deliveries. */
     case MESSAGE_REOPENED:
         append(s, "reopened", from->time_ms);
         s->deliveries_before_redrive += s->deliveries;

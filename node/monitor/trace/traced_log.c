@@ -8,6 +8,7 @@
 #include "proto/crc32c.h"
 #include "proto/queue/death.h"
 #include "proto/queue/edit.h"
+#include "proto/util/utf8.h"
 
 enum { SHOWN_BYTES_MAX = 2048, SHOWN_HEADERS_MAX = 100 };
 
@@ -66,12 +67,7 @@ const struct queue_meta *traced_log_queue(const struct traced_log *log, uint64_t
 
 static ProtobufCBinaryData shown_bytes(struct findings *f, const void *data, size_t size)
 {
-    if (size > SHOWN_BYTES_MAX) {
-        /* Text that is cut inside a UTF-8 character would be shown as binary. */
-        const unsigned char *bytes = data;
-        for (size = SHOWN_BYTES_MAX; size > SHOWN_BYTES_MAX - 3 && (bytes[size] & 0xc0) == 0x80;)
-            size--;
-    }
+    size = utf8_cut(data, size, SHOWN_BYTES_MAX);
     return (ProtobufCBinaryData){size, findings_copy(f, data, size)};
 }
 

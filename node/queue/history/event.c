@@ -14,8 +14,9 @@
     X(5, due_ms, int64_t)
 #define TEXTS(X)                                                                                             \
     X(6, ids)                                                                                                \
-    X(7, user) X(8, client) X(9, address) X(10, error) X(11, parent) X(12, trace_state) X(13, message_id)    \
-        X(14, correlation_id)
+    X(7, user)                                                                                               \
+    X(8, client) X(9, address) X(10, error) X(11, parent) X(12, trace_state) X(13, message_id)               \
+        X(14, correlation_id) X(15, body)
 
 static void copy_text(char *to, size_t capacity, const char *from)
 {

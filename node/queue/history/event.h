@@ -8,23 +8,28 @@
 #include "proto/trace_id.h"
 #include <string.h>
 
-/* The values of these three enums are stored and must not change. */
+/* The values of these enums are stored and must not change. */
 enum message_event_kind {
     MESSAGE_IDENTIFIED = 1, /* Connects ids with an offset. `cause` is an enum message_arrival. */
     MESSAGE_DELIVERED = 2,
-    MESSAGE_UNSENT = 3,         /* Takes back a delivery that never reached its client. */
-    MESSAGE_FAILED = 4,         /* `cause` is an enum message_failure. */
-    MESSAGE_RELEASED = 5,       /* The consumer has returned it without a failure. */
-    MESSAGE_WAITING = 6,        /* For a retry. */
-    MESSAGE_DEPARTING = 7,      /* `cause` is an enum death_reason, or 0 for a redrive. */
-    MESSAGE_REOPENED = 8,       /* By a redrive. */
-    MESSAGE_ENDED = 9,          /* `cause` is the enum queue_total that counts it. */
+    MESSAGE_UNSENT = 3,    /* Takes back a delivery that never reached its client. */
+    MESSAGE_FAILED = 4,    /* `cause` is an enum message_failure. */
+    MESSAGE_RELEASED = 5,  /* The consumer has returned it without a failure. */
+    MESSAGE_WAITING = 6,   /* For a retry. */
+    MESSAGE_DEPARTING = 7, /* `cause` is an enum death_reason, DEPARTURE_EDITED, or 0 for another redrive. */
+    MESSAGE_REOPENED = 8,  /* By a redrive. */
+    MESSAGE_ENDED = 9,     /* `cause` is the enum queue_total that counts it. */
     MESSAGE_BACKLOG_ENDED = 10, /* Likewise, for those from `level` to `last_level`; see `due_ms`. */
     /* Has the span that sent a message, each time that the queue reads it. Only the export of spans needs
      * it, so it is not part of the history. */
     MESSAGE_SAMPLED = 11,
+    /* A redrive has brought the message with the content of an edit. `cause` has the bits of enum
+     * edited_part, and `user` is the last editor. It needs FEATURE_LEVEL_1_1, like DEPARTURE_EDITED. */
+    MESSAGE_EDITED = 12,
     MESSAGE_DUPLICATED = 13, /* A repetition of it was dropped. Needs feature level 2. */
 };
+enum { DEPARTURE_EDITED = 64 };
+enum edited_part { EDITED_BODY = 1, EDITED_KEY = 2, EDITED_HEADERS = 4 };
 enum message_arrival { ARRIVAL_PUBLISHED = 0, ARRIVAL_DEAD_LETTER = 1, ARRIVAL_REDRIVEN = 2 };
 enum message_failure {
     FAILURE_REPORTED = 0,
@@ -34,7 +39,7 @@ enum message_failure {
     FAILURE_ABORTED = 4,
 };
 
-enum { MESSAGE_EVENT_IDS_MAX = 4, MESSAGE_EVENT_ERROR_MAX = 512 };
+enum { MESSAGE_EVENT_IDS_MAX = 4, MESSAGE_EVENT_ERROR_MAX = 512, MESSAGE_EVENT_BODY_MAX = 2048 };
 
 /* The client behind a lease, a purge or a seek. Longer texts are cut. */
 struct queue_client {
@@ -68,6 +73,7 @@ struct message_event {
     struct event_text ids; /* Hashes from message_event_hash, of 8 big-endian bytes each. */
     struct event_text user, client, address, error;
     struct event_text parent, trace_state, message_id, correlation_id; /* `parent` is a struct span_ids. */
+    struct event_text body; /* With EDITED_BODY: the start of the new one. */
 };
 
 /* These return the names of the causes, as traces and spans show them. */

@@ -4,6 +4,7 @@
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/fence.h"
 #include "node/queue/leader/life_cycle.h"
+#include "node/queue/leader/recorder.h"
 #include "node/queue/leader/served_queue.h"
 #include "node/queue/leader/totals.h"
 #include "proto/queue/edit.h"
@@ -203,6 +204,7 @@ static int reopen(struct served_queue *q, const struct cached_record *record, co
         range.key_hash = 0;
     if (edit->size > 0) {
         served_queue_release_edits(q);
+        recorder_note_edit(q, record, edit);
         PLAN(q, OPERATION_EDIT,
              .range = {offset, offset + 1, MESSAGE_READY, .detail = (const char *)edit->data,
                        .detail_size = (uint32_t)edit->size});

@@ -1,8 +1,11 @@
 /* Implements recorder.h. */
 #include "node/queue/leader/recorder.h"
+#include "node/base/feature_level.h"
+#include "node/cluster/metadata/metadata.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/timings.h"
 #include "proto/queue/death.h"
+#include "proto/queue/edit.h"
 #include "proto/record.h"
 #include "proto/span_context.h"
 #include "proto/util/utf8.h"
@@ -52,12 +55,45 @@ void recorder_start(struct served_queue *q)
     q->recorder.traced_end = last != NULL && is_enabled(q) ? last->end : 0;
 }
 
+/* ---- edits ---- */
+
+static bool records_edits(const struct served_queue *q)
+{
+    const struct queue_engine_runtime *runtime = q->leader->replica->runtime;
+    return is_enabled(q) && metadata_feature_level(runtime->metadata(runtime->data)) >= FEATURE_LEVEL_1_1;
+}
+
+/* The event has the new body, because the queue deletes its only copy with the acknowledgement. */
+static void add_edit(struct served_queue *q, int64_t offset, const void *encoded, size_t size)
+{
+    struct run_reader reader = {0};
+    struct record r;
+    if (records_edits(q) && edited_decode(&reader, encoded, size, &r)) {
+        struct edit_entry entry, last = {0};
+        struct message_event e = {MESSAGE_EDITED, offset, .end = offset + 1};
+        for (const struct record_header *h = r.headers; h < r.headers + r.header_count; h++) {
+            if (edit_entry_decode(h, &entry))
+                last = entry;
+            else if (edit_is_replaced_value(h))
+                e.cause |= message_header_has_name(h, HEADER_WAS_BODY)  ? EDITED_BODY
+                           : message_header_has_name(h, HEADER_WAS_KEY) ? EDITED_KEY
+                                                                        : EDITED_HEADERS;
+        }
+        e.user = event_text_of(last.user);
+        if ((e.cause & EDITED_BODY) != 0)
+            e.body = (struct event_text){(const char *)r.value,
+                                         utf8_cut(r.value, r.value_size, MESSAGE_EVENT_BODY_MAX)};
+        add(q, &e);
+    }
+    run_reader_close(&reader);
+}
+
 /* ---- ids ---- */
 
 struct record_identity {
     unsigned char ids[MESSAGE_EVENT_IDS_MAX * sizeof(uint64_t)];
     size_t ids_size;
-    bool has_died, is_dead, is_copy;
+    bool has_died, is_dead, is_copy, is_edited;
 };
 
 /* Passes the next record. Returns true if it has an id. */
@@ -77,12 +113,13 @@ static bool read_identity(struct reader *records, struct record_identity *out)
             out->ids_size += sizeof(uint64_t);
         }
     }
-    out->has_died = out->is_dead = out->is_copy = false;
+    out->has_died = out->is_dead = out->is_copy = out->is_edited = false;
     f.headers = headers;
     for (size_t i = 0; out->ids_size > 0 && i < f.header_count && record_header_read(&f.headers, &h); i++) {
         out->has_died |= message_header_has_name(&h, HEADER_DEATH);
         out->is_dead |= message_header_has_name(&h, HEADER_DEAD_CHAIN);
         out->is_copy |= message_header_has_name(&h, HEADER_RELOCATED);
+        out->is_edited |= message_header_has_name(&h, HEADER_EDIT);
     }
     return out->ids_size > 0;
 }
@@ -105,6 +142,8 @@ static void identify(struct served_queue *q, int64_t offset, const struct record
                                    .other_ms = facts.timestamp_ms, .due_ms = facts.due_ms,
                                    .level = (uint8_t)served_queue_level(q, facts.priority),
                                    .ids = {(const char *)identity->ids, identity->ids_size}});
+    if (arrival == ARRIVAL_REDRIVEN && identity->is_edited)
+        add_edit(q, offset, record, size);
 }
 
 /* A transaction may still abort, and a relocated message may keep its offset. So their records are identified
@@ -191,6 +230,21 @@ void recorder_note_duplicates(struct served_queue *q, const int64_t *offsets, si
 {
     for (size_t i = 0; i < count && is_enabled(q) && plan_has_room_for_events(&q->leader->plan); i++)
         add(q, &(struct message_event){MESSAGE_DUPLICATED, .first = offsets[i], .end = offsets[i] + 1});
+}
+
+static bool has_id(const void *record, size_t size)
+{
+    struct reader r;
+    struct record_identity identity;
+    reader_init(&r, record, size);
+    return read_identity(&r, &identity);
+}
+
+void recorder_note_edit(struct served_queue *q, const struct cached_record *record, const struct bytes *edit)
+{
+    if ((has_id(record->encoded.data, record->encoded.size) || has_id(edit->data, edit->size)) &&
+        !env_sabotaged(q->leader->log->env, SABOTAGE_EDIT_UNRECORDED))
+        add_edit(q, record->run.first_offset, edit->data, edit->size);
 }
 
 /* ---- leases ---- */
@@ -290,6 +344,8 @@ static void note_state(struct served_queue *q, const struct range *r)
         return;
     else if (r->state == MESSAGE_DELAYED && r->deliveries > 0)
         add_for_range(q, r, &(struct message_event){MESSAGE_WAITING, .other_ms = r->time_ms});
+    else if (r->state == MESSAGE_MOVING && r->reason == 0 && r->detail_size > 0 && records_edits(q))
+        add_for_range(q, r, &(struct message_event){MESSAGE_DEPARTING, .cause = DEPARTURE_EDITED});
     else if (r->state == MESSAGE_MOVING)
         add_for_range(q, r, &(struct message_event){MESSAGE_DEPARTING, .cause = r->reason});
 }

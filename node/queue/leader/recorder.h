@@ -16,6 +16,8 @@ void recorder_note_batch(struct served_queue *q, const struct batch_header *head
 /* One of these two must precede the first operation that concerns a message. */
 void recorder_note_record(struct served_queue *q, int64_t offset, const struct cached_record *record);
 void recorder_note_unread(struct served_queue *q, int64_t offset);
+/* Reports that the record is about to be reopened with `edit`, a result of edited_encode. */
+void recorder_note_edit(struct served_queue *q, const struct cached_record *record, const struct bytes *edit);
 
 /* Records that a duplicate of each of these messages was dropped. */
 void recorder_note_duplicates(struct served_queue *q, const int64_t *offsets, size_t count);

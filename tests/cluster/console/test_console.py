@@ -421,7 +421,7 @@ def check_redrive_of_one_and_some(c, tab, api):
 
 def check_edit_and_history(c, tab, api):
     api("PUT", "/queues/fix", {"settings": {"max-attempts": "1"}})
-    api("POST", "/queues/fix/messages", {"value": "to: nobody", "headers": {"debug": "1"}})
+    api("POST", "/queues/fix/messages", {"value": "to: nobody", "headers": {"debug": "1", "correlation-id": "fix-1"}})
     fail_next(api, "fix", "no such address")
     wait_until(lambda: api("GET", "/queues/fix").get("dead_letters") == 1)
     tab.open("queues/fix?tab=dead")
@@ -438,6 +438,8 @@ def check_edit_and_history(c, tab, api):
     tab.main.locator("summary").click()
     tab.shows("edited the body and the header debug in fix.dead, and redrove it to fix.")
     expect(tab.main.get_by_label("History").locator("pre").first).to_have_text("to: nobody")
+    tab.open("trace/fix-1")
+    tab.shows("body, headers · new body: to: ada")
     for queue in "fix", "fix.dead":
         api("DELETE", "/queues/" + queue)
 

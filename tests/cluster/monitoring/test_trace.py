@@ -90,6 +90,37 @@ def check_attached_queue_shows_redrive_and_inbox(c, nodes):
         assert "inbox:0" in (text := c.tool(*command.split())), text
 
 
+def check_edit_shows_the_body_that_the_worker_got(c, nodes):
+    api = nodes[0]
+    api("POST", "/topics", {"name": "forms", "partitions": 1})
+    long = "é" * 1023 + "a€"
+    for number, (is_attached, changes, shown) in enumerate([
+            (True, {"value": "fixed \x1b[2J"}, {"changed": ["body"], "value": "fixed \x1b[2J"}),
+            (True, {"value": long, "key": "other"}, {"changed": ["body", "key"], "value": long[:-1]}),
+            (True, {"headers": {"a": "1"}}, {"changed": ["headers"]}),
+            (False, {"value": ""}, {"changed": ["body"], "value": ""}),
+            (False, {"value_base64": "/wA=", "key": "other"}, {"changed": ["body", "key"], "value_base64": "/wA="})]):
+        name = f"edit{number}"
+        api("PUT", f"/queues/{name}", {"settings": {"topic": "forms", "start": "latest"} if is_attached else {}})
+        api("GET", f"/queues/{name}")
+        c.tool(*(["produce", "forms"] if is_attached else ["queue", "send", name]), "--key", "k", "-H", f"correlation-id={name}", "broken")
+        api("POST", f"/queues/{name}/settle", {"receipt": receive(api, name), "outcome": "dead"})
+        wait_until(lambda: ("dead_lettered", f"{name}.dead", "ready") in story(api, name))
+        api("POST", f"/queues/{name}.dead/edit", {"partition": 0, "offset": 0, **changes})
+        api("POST", f"/queues/{name}/settle", {"receipt": receive(api, name)})
+        wait_until(lambda: ("dead_lettered", f"{name}.dead", "redriven") in story(api, name))
+
+        stories = [(q["name"], q["events"]) for m in trace(nodes[1], name) for q in m["queues"]]
+        (found,) = [found for queue, found in stories if queue == name and found[-1]["type"] == "acknowledged"]
+        found = [event for event in found if event["type"] not in ("reopened", "waiting")][-3:]
+        assert found[0] == {"type": "edited", "time_ms": ANY, **shown} and found[1]["type"] == "delivered", stories
+        text = c.tool("trace", name)
+        assert "edited: " + ", ".join(shown["changed"]) in text and "redriven: edited" in text and "unknown" not in text, text
+        assert ("new body: " + shown.get("value", "")[:5]).strip() in text or "body" not in shown["changed"], text
+        assert "\x1b" not in text, text
+        api("DELETE", f"/queues/{name}")
+
+
 def check_purge_changes_only_the_history_of_its_messages(c, nodes):
     api = nodes[0]
     api("POST", "/topics", {"name": "bills", "partitions": 1})
@@ -162,7 +193,8 @@ def test_three_nodes():
         nodes = [Client(address) for address in c.addresses]
         for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
                       check_attached_queue_shows_redrive_and_inbox, check_purge_changes_only_the_history_of_its_messages,
-                      check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,
+                      check_edit_shows_the_body_that_the_worker_got, check_transient_queue_is_searched_unless_exclusive,
+                      check_result_is_limited,
                       check_dead_node_gives_partial_result):
             check(c, nodes)
 

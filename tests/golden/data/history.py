@@ -370,7 +370,7 @@ def reopened_records(c):
     create_topic(c, "reopened")
     create_queue(c, "reopening", {"topic": "reopened", "start": "earliest"})
     for value in "trimmed", "edited":
-        c.call("produceRecord", topic="reopened", value=value)
+        c.call("produceRecord", topic="reopened", value=value, headers={"correlation-id": value})
         settle(c, "reopening", "dead")
     c.call("trimTopic", topic="reopened", partition=0, offset=1)
     c.wait(1000)

@@ -29,6 +29,18 @@ static bool is_deferred(struct queue_model *q, int64_t offset, int64_t due_ms)
            !c->has_recorded_end;
 }
 
+/* The editors of the simulator always change the body. */
+static void check_edit(struct queue_model *q, int64_t offset, const struct message_event *e)
+{
+    const struct record_model *r = replay_record(q->log, offset);
+    if ((e->cause & EDITED_BODY) == 0 ||
+        messages_identify(q->log->verifier, e->body.data, e->body.size) != r->message ||
+        (q->log->is_private && e->body.size != r->facts.body_size))
+        replay_fail(q, offset, "has a recorded edit with another body");
+    replay_copy(q, offset)->has_recorded_edit = true;
+    verifier_count(q->log->verifier, "queue_edits_recorded", 1);
+}
+
 static void check_message(struct queue_model *q, int64_t offset, const struct message_event *e)
 {
     struct copy *c = replay_copy(q, offset);
@@ -56,6 +68,9 @@ static void check_message(struct queue_model *q, int64_t offset, const struct me
     case MESSAGE_REOPENED:
         if (replay_is_unsettled(q, offset))
             replay_fail(q, offset, "is recorded as reopened, but had not ended");
+        break;
+    case MESSAGE_EDITED:
+        check_edit(q, offset, e);
         break;
     case MESSAGE_DUPLICATED: /* Its message may have any fate. */
         break;
@@ -100,4 +115,13 @@ void events_note_end(struct queue_model *q, int64_t offset, enum queue_total cau
     q->recorded_ends -= c->has_recorded_end;
     c->has_recorded_end = false;
     c->recorded_delivery = 0;
+}
+
+void events_note_edit(struct queue_model *q, int64_t offset, const struct record *edited)
+{
+    struct copy *c = replay_copy(q, offset);
+    if (!c->has_recorded_edit && message_header(edited, HEADER_MESSAGE_ID) != NULL &&
+        catalog_began_at_level_1_1(&q->log->verifier->catalog, q->definition) && !q->log->is_entry_large)
+        replay_fail(q, offset, "is reopened with an edit that is not recorded");
+    c->has_recorded_edit = false;
 }

@@ -390,14 +390,15 @@ static uint64_t version_of(struct queue_model *q, int64_t offset)
 void fates_edit(struct queue_model *q, const struct range *edit)
 {
     struct run_reader reader = {0};
-    struct record edited;
+    struct record edited = {0};
     if (replay_is_unsettled(q, edit->first) ||
         !edited_decode(&reader, edit->detail, edit->detail_size, &edited))
         replay_fail(q, edit->first, "is edited without a redrive");
     else
         replay_copy(q, edit->first)->reopened_version = message_version(&edited);
-    run_reader_close(&reader);
     count(q, "queue_edits_reopened", true);
+    events_note_edit(q, edit->first, &edited);
+    run_reader_close(&reader);
 }
 
 static uint64_t departing_version(struct queue_model *q, int64_t offset, const struct range *range)

@@ -68,6 +68,7 @@ struct copy {
     uint32_t deliveries_before_seek; /* The highest such number. An application may still receive them. */
     const char *client_id;           /* Of the application that has received the current lease, or NULL. */
     uint64_t reopened_version;       /* Of the edit that replaces its record, or 0. */
+    bool has_recorded_edit;          /* Until the operation that stores the edit. */
     uint32_t edit_rounds;            /* How often the editors have chosen it. */
     uint32_t recorded_delivery;      /* The number in its latest event about a lease, or 0. */
     bool has_recorded_end;           /* The next operation must end it, for `recorded_cause`. */
@@ -232,6 +233,8 @@ void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
 void events_check(struct queue_model *q, const struct operation *op);
 /* Must precede each change of a fate to FATE_SETTLED that a total counts. */
 void events_note_end(struct queue_model *q, int64_t offset, enum queue_total cause);
+/* Reports the edit with which a message is about to be reopened. */
+void events_note_edit(struct queue_model *q, int64_t offset, const struct record *edited);
 
 /* ---- spans.c ---- */
 
