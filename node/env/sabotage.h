@@ -284,6 +284,7 @@
     X(PURGE_TAKES_HELD, "a purge also removes the messages that consumers hold")                             \
     X(QUEUE_TXN_SENDS_EARLY, "a queue delivers a message whose transaction has not committed")               \
     X(QUEUE_TXN_ACKS_EARLY, "an acknowledgement takes effect although its transaction aborts")               \
+    X(QUEUE_TXN_REJECTS_LATE, "a transaction rejects its messages only after its commit")                    \
     X(QUEUE_TXN_ACKS_LOST, "the end of a consumer undoes its acknowledgement in a committed transaction")    \
     X(CONSUMER_SELECTOR_IGNORED, "a consumer gets a message that its selector excludes")                     \
     X(WAITER_NOT_OFFERED, "a consumer that waits without credit gets no offer")                              \

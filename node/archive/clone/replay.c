@@ -106,7 +106,7 @@ void replay_commit_prepared(struct replay *r, int64_t producer_id)
         const struct operation op = {OPERATION_SETTLE, q->id,
                                      .settle = {range->first, range->end, TOTAL_ACKNOWLEDGED}};
         offset = range->end;
-        if (range->prepared_by == (uint64_t)producer_id + 1)
+        if (range->prepared_by == (uint64_t)producer_id + 1 && !range->is_prepared_rejection)
             (void)queue_table_execute(&r->queues, &op);
     }
 }
@@ -126,6 +126,7 @@ static void release(struct range *r)
     r->holder = (struct holder_id){0};
     r->target_queue_id = r->detail_size = r->reason = 0;
     r->prepared_by = r->prepared_epoch = 0;
+    r->is_prepared_rejection = false;
     r->detail = NULL;
 }
 

@@ -455,6 +455,13 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
     }
 }
 
+void leases_reject(struct served_queue *q, const struct range *lease)
+{
+    Flotilla__QueueSettlement settlement = FLOTILLA__QUEUE_SETTLEMENT__INIT;
+    settlement.outcome = OUTCOME_DEAD;
+    end_lease(q, &(struct settling){&lease->holder, 0, &settlement, lease->deliveries}, lease);
+}
+
 /* Settles a part of one open range. Returns false if the settlement comes too late. */
 static bool settle_part(struct served_queue *q, const struct settling *s, const struct range *part)
 {

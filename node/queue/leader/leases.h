@@ -27,6 +27,8 @@ void leases_settle(struct served_queue *q, const struct holder_id *holder, int64
                    const Flotilla__QueueSettlement *settlement, struct output *result);
 /* Returns a prepared lease without a holder to the queue, with a failure unless attempt_may_be_uncounted. */
 void leases_abort(struct served_queue *q, const struct range *lease);
+/* Ends a prepared lease as its holder's OUTCOME_DEAD would. */
+void leases_reject(struct served_queue *q, const struct range *lease);
 /* Returns the holder's messages to the queue, each with a failure and without a back-off. */
 void leases_revoke(struct served_queue *q, const struct holder_id *holder);
 /* Takes back the holder's leases among `unsent`, without counting their delivery. */

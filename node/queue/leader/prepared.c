@@ -81,6 +81,7 @@ static void prepare_range(struct served_queue *q, const Flotilla__LeaseRange *wa
         part.time_ms = INT64_MAX;
         part.prepared_by = (uint64_t)request->producer_id + 1;
         part.prepared_epoch = (uint16_t)request->producer_epoch;
+        part.is_prepared_rejection = request->rejects;
         PLAN(q, OPERATION_PUT, .range = part);
         plan_checkpoint(&q->leader->plan);
     }
@@ -91,7 +92,7 @@ int prepared_add(struct served_queue *q, const struct recipient *from, const Flo
     const struct holder_id holder = {from->peer.node_id, from->peer.boot, from->holder};
     bool is_alone = request->transactional_id[0] == '\0';
     if (!lease_ranges_are_valid(request->ranges, request->n_ranges) ||
-        (is_alone && request->n_ranges > ONE_ENTRY_MESSAGES_MAX))
+        (is_alone && (request->rejects || request->n_ranges > ONE_ENTRY_MESSAGES_MAX)))
         return ERR_INVALID_ARGUMENT;
     if (is_alone && request->is_repeated && are_settled(q, request))
         return 0;
@@ -116,6 +117,7 @@ static void release(struct served_queue *q, struct range lease)
         return;
     }
     lease.prepared_by = lease.prepared_epoch = 0;
+    lease.is_prepared_rejection = false;
     lease.time_ms = lease.duration_ms > 0 ? time_after(q->leader->now_ms, lease.duration_ms) : 0;
     PLAN(q, OPERATION_PUT, .range = lease);
 }
@@ -144,10 +146,12 @@ void prepared_decide(struct served_queue *q, const struct marker *marker)
             continue;
         bool commits = marker->commits && r->prepared_epoch + 1 == marker->producer_epoch;
         commits |= env_sabotaged(env, SABOTAGE_QUEUE_TXN_ACKS_EARLY);
-        if (commits && !(r->holder.node_id == 0 && env_sabotaged(env, SABOTAGE_QUEUE_TXN_ACKS_LOST)))
-            acknowledge(q, r->first, r->end);
-        else
+        if (!commits || (r->holder.node_id == 0 && env_sabotaged(env, SABOTAGE_QUEUE_TXN_ACKS_LOST)))
             release(q, *r);
+        else if (r->is_prepared_rejection)
+            leases_reject(q, r);
+        else
+            acknowledge(q, r->first, r->end);
         plan_checkpoint(&q->leader->plan);
     }
 }

@@ -1,5 +1,6 @@
-/* The acknowledgements of queue transactions (decision 37). A prepared lease belongs to its transaction: it
- * has no deadline, and survives its holder. The transaction's marker settles it, or ends that state. */
+/* The acknowledgements and rejections of queue transactions (decision 37). A prepared lease belongs to its
+ * transaction: it has no deadline, and survives its holder. The transaction's marker settles it, or ends that
+ * state. */
 #ifndef QUEUE_LEADER_PREPARED_H
 #define QUEUE_LEADER_PREPARED_H
 

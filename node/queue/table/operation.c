@@ -39,8 +39,9 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(21, range->worker, uint64_t, UINT64_MAX)                                                               \
     X(22, range->overdue_s, uint32_t, UINT32_MAX)                                                            \
     X(23, range->reopened_ms, int64_t, INT64_MAX)                                                            \
-    X(24, range->is_waiting, bool, 1)
-enum { RANGE_FIELD_COUNT = 25 };
+    X(24, range->is_waiting, bool, 1)                                                                        \
+    X(25, range->is_prepared_rejection, bool, 1)
+enum { RANGE_FIELD_COUNT = 26 };
 
 static bool has_range(enum operation_type type)
 {

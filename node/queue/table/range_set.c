@@ -472,8 +472,9 @@ static bool can_merge(const struct range *a, const struct range *b)
            b->key_hash == 0 && a->time_ms == b->time_ms && a->rank == b->rank &&
            a->duration_ms == b->duration_ms && holder_id_compare(&a->holder, &b->holder) == 0 &&
            a->target_queue_id == b->target_queue_id && a->prepared_by == b->prepared_by &&
-           a->prepared_epoch == b->prepared_epoch && a->is_failure_reported == b->is_failure_reported &&
-           a->worker == b->worker && a->overdue_s == b->overdue_s && a->reopened_ms == b->reopened_ms &&
+           a->prepared_epoch == b->prepared_epoch && a->is_prepared_rejection == b->is_prepared_rejection &&
+           a->is_failure_reported == b->is_failure_reported && a->worker == b->worker &&
+           a->overdue_s == b->overdue_s && a->reopened_ms == b->reopened_ms &&
            a->detail_size == b->detail_size &&
            (a->detail_size == 0 || memcmp(a->detail, b->detail, a->detail_size) == 0);
 }

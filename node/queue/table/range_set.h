@@ -56,9 +56,10 @@ struct range {
      * producer id plus 1, and its epoch. `time_ms` is then INT64_MAX. */
     uint64_t prepared_by;
     uint16_t prepared_epoch;
-    bool is_failure_reported; /* A consumer has reported the latest failure (proto/queue/attempts.h). */
-    uint32_t body_size;       /* Of each message. Only queues with `max-bytes` record it. */
-    uint64_t target_queue_id; /* Moving: the target of a redrive. */
+    bool is_prepared_rejection; /* That transaction rejects the messages instead. Needs FEATURE_LEVEL_1_1. */
+    bool is_failure_reported;   /* A consumer has reported the latest failure (proto/queue/attempts.h). */
+    uint32_t body_size;         /* Of each message. Only queues with `max-bytes` record it. */
+    uint64_t target_queue_id;   /* Moving: the target of a redrive. */
     /* Moving: the consumer's error text of a dead letter, or for a redrive the result of edited_encode, or
      * NULL. Not zero-terminated in operations. */
     const char *detail;

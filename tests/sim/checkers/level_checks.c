@@ -81,7 +81,7 @@ static bool is_operation_of_level_1(const struct operation *op)
 {
     switch (op->type) {
     case OPERATION_PUT:
-        return op->range.reason <= DEATH_DELIVERY_LIMIT;
+        return op->range.reason <= DEATH_DELIVERY_LIMIT && !op->range.is_prepared_rejection;
     case OPERATION_COUNT:
         return op->count.total <= TOTAL_START || op->count.total >= TOTAL_REMOVED;
     case OPERATION_EVENT:

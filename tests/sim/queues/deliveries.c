@@ -176,7 +176,7 @@ void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
 
 /* A transient queue cannot take part, and a lease may have ended without the application's knowledge. */
 void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
-                        struct tracked_transaction *transaction)
+                        struct tracked_transaction *transaction, bool rejects)
 {
     bool is_dropped;
     struct queue_model *q = find_queue(v, receipt, &is_dropped);
@@ -184,10 +184,13 @@ void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
         return;
     struct copy *c = replay_copy(q, offset_in_log(receipt));
     bool is_current = c->fate == MESSAGE_LEASED && c->deliveries == receipt->ref.delivery;
-    if (q->definition->storage == QUEUE_TRANSIENT)
-        c->is_acknowledged = true;
-    else if (is_current)
+    c->is_rejected |= rejects;
+    if (q->definition->storage == QUEUE_TRANSIENT) {
+        c->is_acknowledged |= !rejects;
+    } else if (is_current) {
         c->transaction = transaction;
-    else if (!q->definition->is_deleted && c->deliveries_before_seek == 0)
+        c->is_rejected_by_transaction = rejects;
+    } else if (!q->definition->is_deleted && c->deliveries_before_seek == 0) {
         transactors_note_lost_lease(v, transaction, q->definition);
+    }
 }

@@ -320,12 +320,17 @@ static void check_lease_may_end(struct queue_model *q, int64_t offset)
                     c->holder.number, c->holder.node_id);
 }
 
-static void end_lease(struct queue_model *q, int64_t offset)
+static void end_lease(struct queue_model *q, int64_t offset, bool is_rejection)
 {
     struct copy *c = replay_copy(q, offset);
-    check_lease_may_end(q, offset);
-    if (c->transaction != NULL)
-        transactors_note_lost_lease(q->log->verifier, c->transaction, q->definition);
+    if (c->transaction != NULL && c->is_rejected_by_transaction && is_rejection) {
+        transactors_note_effect(q->log->verifier, c->transaction);
+        count(q, "queue_transaction_rejections", true);
+    } else {
+        check_lease_may_end(q, offset);
+        if (c->transaction != NULL)
+            transactors_note_lost_lease(q->log->verifier, c->transaction, q->definition);
+    }
     c->transaction = NULL;
 }
 
@@ -555,7 +560,7 @@ void fates_open(struct queue_model *q, int64_t offset, const struct range *range
     if ((range->failures < c->failures && !is_reset) || range->failures > c->failures + was_leased)
         replay_fail(q, offset, "goes from %u to %u failures", c->failures, range->failures);
     if (was_leased && range->state != MESSAGE_LEASED)
-        end_lease(q, offset);
+        end_lease(q, offset, range->reason == DEATH_REJECTED);
 
     if (range->is_waiting && c->fate != MESSAGE_MOVING)
         replay_fail(q, offset, "waits for a target, but has not departed");
@@ -650,7 +655,7 @@ static bool has_cause(struct queue_model *q, int64_t offset, enum queue_total ca
         count(q, "queue_acks_late", c->fate != MESSAGE_LEASED);
         if (c->transaction != NULL && !c->is_acknowledged)
             transactors_note_effect(q->log->verifier, c->transaction);
-        return c->is_acknowledged || c->transaction != NULL;
+        return c->is_acknowledged || (c->transaction != NULL && !c->is_rejected_by_transaction);
     case TOTAL_REMOVED + QUEUE_RULE_PURGE:
         count(q, "queue_messages_purged", true);
         return c->fate != MESSAGE_LEASED && may_purge(q);
@@ -658,7 +663,7 @@ static bool has_cause(struct queue_model *q, int64_t offset, enum queue_total ca
         return was_deleted_by_size(q, offset);
     default:
         if (c->fate == MESSAGE_LEASED)
-            end_lease(q, offset);
+            end_lease(q, offset, reason_of(cause) == DEATH_REJECTED);
         count(q, "queue_messages_dropped", true);
         return may_drop(q, offset, reason_of(cause));
     }

@@ -62,6 +62,7 @@ struct copy {
     uint64_t received; /* A bit for each of the first delivery numbers that an application has seen. */
     bool is_acknowledged, is_rejected;       /* By an application. */
     struct tracked_transaction *transaction; /* It plans to acknowledge the current lease. May be NULL. */
+    bool is_rejected_by_transaction;         /* That transaction plans to reject it instead. */
     bool has_ended_key;                      /* A message has ended its key during the current lease. */
     bool has_freed_key;                      /* It is a dead letter that has waited for a target. */
     bool has_settlement;                     /* A router has sent one during the current lease. */
@@ -223,9 +224,9 @@ void deliveries_received(struct queue_verifier *v, const struct receipt *receipt
 void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
                         enum message_outcome outcome);
 
-/* Records that the application acknowledges the message in a transaction. */
+/* Records that the application acknowledges or rejects the message in a transaction. */
 void deliveries_planned(struct queue_verifier *v, const struct receipt *receipt,
-                        struct tracked_transaction *transaction);
+                        struct tracked_transaction *transaction, bool rejects);
 
 /* ---- events.c ---- */
 

@@ -1,11 +1,12 @@
+#include "tests/sim/transactions/transactors.h"
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/transactions/queue_transaction.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
 #include "tests/sim/queues/replay.h"
 #include "tests/sim/queues/sessions.h"
-#include "tests/sim/transactions/transactors.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -38,6 +39,7 @@ struct transactor {
 
     struct receiver *receiver; /* May be NULL. */
     char queue[SIM_QUEUE_NAME_SIZE];
+    uint64_t queue_id;
     struct held held[HELD_MAX];
     unsigned held_count, planned; /* The first `planned` are in the transaction. */
 };
@@ -58,7 +60,7 @@ static void check(struct queue_verifier *v, const struct tracked_transaction *t)
                       t->source.number, error_text(t->status));
     catalog_read_all(&v->catalog);
     if (t->lost_in != NULL && !t->lost_in->is_deleted)
-        VERIFIER_FAIL(v, "queue transaction %u has taken effect without one of its acknowledgements",
+        VERIFIER_FAIL(v, "queue transaction %u has taken effect without one of its settlements",
                       t->source.number);
 }
 
@@ -140,6 +142,7 @@ static void open_receiver(struct transactor *t)
     if (q == NULL || s->kind == SLOT_READER)
         return;
     memcpy(t->queue, s->name, sizeof t->queue);
+    t->queue_id = q->id;
     t->receiver = receiver_open(&t->session, &(struct receiver_options){.queue_id = q->id,
                                                                         .is_consumer = true,
                                                                         .prefetch = 1 + draw(t, HELD_MAX),
@@ -208,6 +211,15 @@ static void send_message(struct transactor *t, struct tracked_transaction *track
     (void)queue_transaction_send(t->transaction, &publication);
 }
 
+/* A breaker would return the message instead, which the model could not tell from a lost rejection. */
+static bool may_reject(const struct transactor *t)
+{
+    const struct metadata *m = view_metadata(t->session.service);
+    const struct definition *d = catalog_find(&t->verifier->catalog, t->queue_id);
+    return d != NULL && d->settings.breaker_percent == QUEUE_NO_LIMIT &&
+           d->settings.max_attempts != QUEUE_NO_LIMIT && metadata_feature_level(m) >= FEATURE_LEVEL_1_1;
+}
+
 static void run_transaction(struct transactor *t)
 {
     struct queue_verifier *v = t->verifier;
@@ -220,9 +232,11 @@ static void run_transaction(struct transactor *t)
     t->planned = draw(t, t->held_count + 1);
     for (unsigned i = 0; i < t->planned; i++) {
         struct receipt receipt = receipt_of(t, &t->held[i]);
+        const bool rejects = may_reject(t) && draw(t, 4) == 0;
         if (!v->is_stopped)
-            deliveries_planned(v, &receipt, tracked);
-        if (queue_transaction_settle(t->transaction, t->receiver, receipt.ref, OUTCOME_DONE) != 0)
+            deliveries_planned(v, &receipt, tracked, rejects);
+        if (queue_transaction_settle(t->transaction, t->receiver, receipt.ref,
+                                     rejects ? OUTCOME_DEAD : OUTCOME_DONE) != 0)
             VERIFIER_FAIL(v, "a queue transaction rejects the acknowledgement of a delivery");
     }
     for (unsigned left = draw(t, SENDS_MAX + 1); left > 0; left--)

@@ -1,7 +1,7 @@
 /* Applications that move messages between queues in queue transactions, on the service of one node.
  *
- * - A transaction that was rolled back or has failed stores no message and acknowledges none.
- * - Once any part of a transaction has taken effect, none of its leases ends without its acknowledgement, and
+ * - A transaction that was rolled back or has failed stores no message and settles none.
+ * - Once any part of a transaction has taken effect, none of its leases ends without its planned outcome, and
  *   all of its messages reach their queues. */
 #ifndef SIM_TRANSACTIONS_TRANSACTORS_H
 #define SIM_TRANSACTIONS_TRANSACTORS_H

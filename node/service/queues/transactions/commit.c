@@ -379,12 +379,14 @@ struct commit *commit_create(struct queue_router *r)
 }
 
 /* A queue that screens its publishes may dead-letter a message that it rejects. Repeated acknowledgements
- * succeed even if another consumer has settled their messages, so no send may depend on them. */
+ * succeed even if another consumer has settled their messages, so no send may depend on them. A
+ * repeated rejection could not tell its own effect from a lost lease, because a breaker can return messages.
+ */
 static bool is_single(const struct commit *c)
 {
     const struct acknowledgements *a = c->acknowledgements;
     if (a != NULL)
-        return c->copy_count == 0 && list_empty(&c->followers) && a->hh.next == NULL &&
+        return c->copy_count == 0 && list_empty(&c->followers) && a->hh.next == NULL && !a->rejects &&
                a->leases.range_count <= ALONE_RANGES_MAX;
     return c->copy_count == 0 ||
            (c->copy_count == 1 &&

@@ -19,8 +19,10 @@ int commit_add_message(struct commit *c, const char *routing_key, const struct p
                        const char **error);
 /* Returns true if a repeated duplicate id in one of the added messages would fail the commit. */
 bool commit_detects_repetition(const struct commit *c);
-/* Adds the acknowledgement of a message that the holder has. */
-void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref);
+/* Adds the acknowledgement of a message that the holder has. With `rejects`, it is a negative one, which
+ * makes the message a dead letter. */
+void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref,
+                                bool rejects);
 /* `done` runs once, never from inside this call, with a result of `committed` in queue_transaction.h.
  * `is_decided` is true if the acknowledgements have taken effect. */
 void commit_start(struct commit *c,

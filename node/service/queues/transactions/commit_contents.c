@@ -246,16 +246,19 @@ bool commit_detects_repetition(const struct commit *c)
     return false;
 }
 
-void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref)
+void commit_add_acknowledgement(struct commit *c, const struct receiver_holder *h, struct message_ref ref,
+                                bool rejects)
 {
     if (is_transient(h->client.log_id))
         return;
     struct acknowledgements *a;
-    HASH_FIND(hh, c->acknowledgements, &h->id, sizeof h->id, a);
+    const uint64_t key = 2 * h->id + rejects;
+    HASH_FIND(hh, c->acknowledgements, &key, sizeof key, a);
     if (a == NULL) {
         a = memory_alloc(sizeof *a);
-        *a = (struct acknowledgements){c, h->id, h->owner->queue_id, .log_id = h->client.log_id};
-        HASH_ADD(hh, c->acknowledgements, holder_id, sizeof a->holder_id, a);
+        *a =
+            (struct acknowledgements){c, key, h->id, rejects, h->owner->queue_id, .log_id = h->client.log_id};
+        HASH_ADD(hh, c->acknowledgements, key, sizeof key, a);
     }
     lease_set_add(&a->leases, (struct lease_range){ref.offset - h->first_offset, 1, ref.delivery});
 }

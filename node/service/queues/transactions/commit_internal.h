@@ -39,10 +39,13 @@ struct declinable {
     bool is_publish_subscribe;
 };
 
-/* The acknowledgements of one holder. */
+/* The positive or the negative acknowledgements of one holder. */
 struct acknowledgements {
     struct commit *commit;
-    uint64_t holder_id, queue_id, log_id;
+    uint64_t key; /* Combines the next two fields. */
+    uint64_t holder_id;
+    bool rejects;
+    uint64_t queue_id, log_id;
     struct lease_set leases; /* With the log's own offsets. */
     struct log_client client;
     struct log_request request;

@@ -33,7 +33,7 @@ static void on_prepared(struct log_request *req, const Flotilla__QueueResult *re
     a->commit->has_written |= result->error == 0;
     if (result->error == ERR_LEASE_LOST)
         commit_fail(a->commit, ERR_LEASE_LOST,
-                    "an acknowledged message has returned to its queue before the commit");
+                    "a settled message has returned to its queue before the commit");
     else if (result->error == ERR_TOO_LARGE) /* The limit is no fault of the acknowledged messages. */
         commit_fail(a->commit, ERR_LIMIT_REACHED,
                     "the limit transaction_partitions is reached; commit more often");
@@ -52,6 +52,7 @@ static void send_prepare(struct log_client *client)
     prepare.ranges = lease_set_encode(&a->leases, 0);
     prepare.n_ranges = a->leases.range_count;
     prepare.is_repeated = a->was_sent;
+    prepare.rejects = a->rejects;
     if (producer != NULL) {
         prepare.transactional_id = (char *)(uintptr_t)producer->claim.transactional_id;
         prepare.producer_id = producer->claim.producer_id;

@@ -3,8 +3,10 @@
 #include "node/service/queues/transactions/queue_transaction.h"
 
 #include "node/base/assert.h"
+#include "node/base/feature_level.h"
 #include "node/cluster/role/role.h"
 #include "node/env/limit_usage.h"
+#include "node/env/sabotage.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
 #include "node/service/queues/publish/diversion.h"
@@ -52,7 +54,7 @@ struct queue_transaction {
     size_t bytes; /* Of the messages. */
     struct fair_hold memory;
     struct transaction_scope *scope;
-    int status; /* The first error, which fails the commit. */
+    int status;          /* The first error, which fails the commit. */
     struct error *cause; /* Explains that error. NULL without one. */
 
     struct commit *commit; /* NULL unless a commit is pending. */
@@ -130,19 +132,27 @@ static void clear(struct queue_transaction *t)
 
 /* ---- outcomes ---- */
 
+static bool is_atomic(const struct queue_transaction *t, enum message_outcome outcome)
+{
+    return outcome == OUTCOME_DONE ||
+           (outcome == OUTCOME_DEAD &&
+            metadata_feature_level(router_metadata(t->router)) >= FEATURE_LEVEL_1_1 &&
+            !env_sabotaged(t->router->env, SABOTAGE_QUEUE_TXN_REJECTS_LATE));
+}
+
 static void add_acknowledgements(struct queue_transaction *t)
 {
     const struct planned_outcome *o = (const struct planned_outcome *)t->outcomes.data;
     for (size_t left = t->outcomes.size / sizeof *o; left > 0; left--, o++) {
         const struct receiver_holder *h = find_holder(t, o->holder_id);
-        if (o->outcome != OUTCOME_DONE ||
+        if (!is_atomic(t, o->outcome) ||
             metadata_queue_by_id(router_metadata(t->router), o->queue_id) == NULL)
             continue;
         if (h != NULL && receiver_of(h)->goal != HOLDER_LEAVE &&
             lease_set_overlaps(&h->held, (struct lease_range){o->ref.offset, 1, o->ref.delivery}))
-            commit_add_acknowledgement(t->commit, h, o->ref);
+            commit_add_acknowledgement(t->commit, h, o->ref, o->outcome == OUTCOME_DEAD);
         else
-            fail(t, ERR_LEASE_LOST, "an acknowledged message has returned to its queue before the commit");
+            fail(t, ERR_LEASE_LOST, "a settled message has returned to its queue before the commit");
     }
 }
 
@@ -187,7 +197,7 @@ static int plan_outcome(struct queue_transaction *t, struct receiver *r, struct 
     if (!lease_set_overlaps(&h->held, range) && !lease_set_overlaps(&h->lost, range)) {
         if (r->goal != HOLDER_LEAVE)
             return ERR_INVALID_ARGUMENT;
-        if (outcome == OUTCOME_DONE && r->end_status != ERR_UNKNOWN_QUEUE)
+        if (is_atomic(t, outcome) && r->end_status != ERR_UNKNOWN_QUEUE)
             fail(t, ERR_LEASE_LOST, "the consumer of an acknowledged message has ended before the commit");
         return 0;
     }
@@ -216,7 +226,7 @@ int queue_transaction_settle(struct queue_transaction *t, struct receiver *r, st
     int status = plan_outcome(t, r, ref, outcome);
     if (queue_transaction_limit_text(status) != NULL)
         fail(t, status, queue_transaction_limit_text(status));
-    else if (status != 0 && outcome == OUTCOME_DONE)
+    else if (status != 0 && is_atomic(t, outcome))
         fail(t, ERR_LEASE_LOST, "an acknowledgement names a message that its consumer does not hold");
     return status;
 }

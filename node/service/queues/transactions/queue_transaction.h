@@ -56,10 +56,11 @@ void queue_transaction_excuse(struct receiver *r, int status);
 /* Copies the message, which is routed at the commit. Returns 0, or ERR_TOO_LARGE or ERR_OVERLOADED if it
  * exceeds the memory of one transaction or of the user. The commit then fails too. */
 int queue_transaction_send(struct queue_transaction *t, const struct publication *publication);
-/* Plans the outcome of a delivery, with the results of receiver_settle. Only OUTCOME_DONE is atomic. The
- * others follow a successful commit. The commit fails with ERR_LEASE_LOST if the receiver does not hold the
- * message or is closed before it, so a frontend uses receiver_end_deliveries and closes the receiver
- * afterwards.
+/* Plans the outcome of a delivery, with the results of receiver_settle. OUTCOME_DONE is atomic, and from
+ * FEATURE_LEVEL_1_1 on so is OUTCOME_DEAD. The others follow a successful commit. They return the message to
+ * its queue, as a failure would. With an atomic outcome, the commit fails with ERR_LEASE_LOST if the receiver
+ * does not hold the message or is closed before it, so a frontend uses receiver_end_deliveries and closes the
+ * receiver afterwards.
  *
  * The transaction pays for the frontend's record of the delivery, which should not count against the
  * frontend's own limits. ERR_TOO_LARGE and ERR_OVERLOADED mean that it cannot grow, and fail the commit. The

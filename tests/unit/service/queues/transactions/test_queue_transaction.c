@@ -92,6 +92,11 @@ static void acknowledge(unsigned index)
     assert_int_equal(queue_transaction_settle(t, r->receiver, r->messages[index].ref, OUTCOME_DONE), 0);
 }
 
+static void reject(unsigned index)
+{
+    assert_int_equal(queue_transaction_settle(t, r->receiver, r->messages[index].ref, OUTCOME_DEAD), 0);
+}
+
 static void start_commit(void)
 {
     result = PENDING;
@@ -210,6 +215,33 @@ TEST(test_lost_lease_fails_the_commit)
     receive(1);
     send("a", 0);
     acknowledge(0);
+    test_receiver_close(r);
+    assert_true(commit() == ERR_LEASE_LOST && ready(a) == 0 && ready(f.queue_id) == 1);
+}
+
+TEST(test_failed_commit_rejects_nothing)
+{
+    uint64_t dead = visitor_declare(client, "q.dead", "");
+    visitor_declare(client, "full", "max-length=0 overflow=reject-publish");
+    receive(2);
+    reject(0);
+    reject(1);
+    send("full", 0);
+    assert_int_equal(commit(), ERR_QUEUE_FULL);
+    acknowledge(0);
+    reject(1);
+    assert_int_equal(commit(), 0);
+    router_fixture_run(&f, 2000);
+    assert_true(ready(dead) == 1 && acknowledged() == 1 && r->lost == 0 &&
+                receiver_unsettled(r->receiver) == 0);
+}
+
+TEST(test_lost_lease_of_a_rejection_fails_the_commit)
+{
+    uint64_t a = visitor_declare(client, "a", "");
+    receive(1);
+    send("a", 0);
+    reject(0);
     test_receiver_close(r);
     assert_true(commit() == ERR_LEASE_LOST && ready(a) == 0 && ready(f.queue_id) == 1);
 }
@@ -727,9 +759,10 @@ TEST_WITH(test_killed_node_leaves_all_or_nothing, NULL, NULL)
         send("a", 0);
         send("a", 1);
         assert_int_equal(commit(), 0);
-        receive(1);
+        receive(2);
         send("a", 2);
         acknowledge(0);
+        reject(1);
         start_commit();
         sim_run_for(cluster->sim, run / 3 * UINT64_C(600000));
         unsigned victim = (f.follower + run) % 3;
@@ -747,7 +780,8 @@ TEST_WITH(test_killed_node_leaves_all_or_nothing, NULL, NULL)
         }
         struct queue_stats source = visitor_describe(client, f.queue_id);
         assert_int_equal(ready(a), 2 + source.acknowledged);
-        assert_true(source.ready + source.acknowledged == 1 && source.in_flight == 0);
+        assert_int_equal(source.dead_lettered + source.moving, source.acknowledged);
+        assert_true(source.ready + 2 * source.acknowledged == 2 && source.in_flight == 0);
         assert_true(result != 0 || source.acknowledged == 1);
         outcomes[source.acknowledged] += victim == f.follower;
         tear_down(NULL);
