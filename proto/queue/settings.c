@@ -142,7 +142,7 @@ static const struct key keys[] = {
      TEXT, FIELD(dead_letter_exchange), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
     {{"dead-letter-routing-key", "", "Replaces the routing keys of a dead letter in that exchange.", false},
      TEXT, FIELD(dead_letter_routing_key), WHOLE_QUEUE, RANGE(0, QUEUE_NAME_MAX)},
-    {{"dead-letter-strategy", "at-most-once", "With at-least-once, a dead letter for which the exchange has no route waits for one instead of being dropped. It needs overflow=reject-publish.", false},
+    {{"dead-letter-strategy", "at-most-once", "With at-least-once, which needs overflow=reject-publish, every dead letter without a route waits. If unset, only a native queue's failed ones do.", false},
      CHOICE, FIELD(dead_letter_strategy), WHOLE_QUEUE, .choices = {"at-most-once", "at-least-once"}},
     {{"breaker", "none", "Pauses the queue if dead letters exceed this percentage of breaker-window, which is checked in each partition.", false},
      NUMBER, FIELD(breaker_percent), EACH_PARTITION, LIMIT(0, 99)},

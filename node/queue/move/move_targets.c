@@ -4,6 +4,7 @@
  * copy goes to that queue's dead letters (keep_declined). */
 #include "node/queue/move/mover_internal.h"
 
+#include "node/base/feature_level.h"
 #include "node/base/id_map.h"
 #include "node/cluster/metadata/access/metadata_access.h"
 #include "node/cluster/metadata/queues/policies.h"
@@ -105,11 +106,20 @@ static bool has_native_limit(const struct queue_meta *q)
     return queue_limit_is_native(&subject, q->policy, q->operator_policy);
 }
 
+/* Returns true unless a protocol or the user has chosen that the queue drops unroutable dead letters. */
+static bool keeps_rejected(const struct metadata *m, const struct queue_meta *q)
+{
+    return q->settings.amqp_type == AMQP_TYPE_NONE && q->management.manager == NULL &&
+           queue_setting_value(q->set, q->set_count, "dead-letter-strategy") == NULL &&
+           metadata_feature_level(m) >= FEATURE_LEVEL_1_1;
+}
+
 /* Returns true if the letter waits when no queue takes it. */
-static bool needs_route(const struct target_request *r)
+static bool needs_route(const struct mover *m, const struct target_request *r)
 {
     return queue_keeps_unroutable(&r->source->settings) ||
-           (r->departure->reason == DEATH_DELIVERY_LIMIT && has_native_limit(r->source));
+           (r->departure->reason == DEATH_DELIVERY_LIMIT && has_native_limit(r->source)) ||
+           (r->departure->reason == DEATH_REJECTED && keeps_rejected(mover_metadata(m), r->source));
 }
 
 static bool readmits_exhausted(const void *choosing, const char *queue)
@@ -459,7 +469,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
                     !env_sabotaged(m->log->env, SABOTAGE_DECLINE_BLOCKS_MOVE);
     const struct exchange_meta *exchange =
         c.may_decline ? metadata_exchange(request.metadata, source->vhost, m->letter.exchange) : NULL;
-    c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) && !needs_route(r);
+    c.may_vanish = exchange != NULL && route_is_publish_subscribe(exchange->type) && !needs_route(m, r);
     m->route.walk.guard = m->runtime->guard;
     int status = route_message(&m->route, &request);
     m->unpaid_cost += m->route.walk.cost + m->route.count * LEG_COST;
@@ -476,7 +486,7 @@ static enum queue_obstacle choose(struct mover *m, const struct target_request *
     limit_copies(&c);
     if (m->chosen.size > 0 || r->has_copies || r->target != NULL)
         return OBSTACLE_NONE;
-    return needs_route(r) ? OBSTACLE_ROUTE_MISSING : OBSTACLE_NONE;
+    return needs_route(m, r) ? OBSTACLE_ROUTE_MISSING : OBSTACLE_NONE;
 }
 
 /* ---- the interface ---- */

@@ -308,6 +308,19 @@ def check_edit_reopens_no_record_of_a_later_topic(c, api):
     assert (waiting(api, "greet.dead"), waiting(api, "greet")) == (["broken"], [])
 
 
+def check_rejected_message_waits_for_a_route(c, api):
+    api("PUT", "/exchanges/graves", {"type": "direct"})
+    for name, strategy in ("kept", {}), ("dropped", {"dead-letter-strategy": "at-most-once"}):
+        api("PUT", f"/queues/{name}", {"settings": {"dead-letter-exchange": "graves", **strategy}})
+        c.tool("queue", "send", name, name)
+        c.tool_text("queue", "receive", name, "--outcome", "reject")
+    wait_until(lambda: api("GET", "/queues/kept").get("waiting_dead_letters") == 1)
+    wait_until(lambda: api("GET", "/queues/dropped")["removed"]["no_route"] == 1)
+    api("PUT", "/queues/grave", {})
+    c.tool("exchange", "bind", "graves", "grave", "--routing-key", "kept")
+    wait_until(lambda: waiting(api, "grave") == ["kept"])
+
+
 def check_edit_keeps_the_original(c, api):
     c.tool("queue", "create", "mail")
     c.tool("queue", "send", "mail", "broken", "--key", "k", "--id", "m1", "-H", "a=1", "-H", "b=2", "-H", "correlation-id=c7")
