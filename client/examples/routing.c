@@ -30,9 +30,7 @@ static void bind_queue(struct flotilla_client *client, const char *queue, const 
 
 static void publish(struct flotilla_sender *sender, const char *routing_key, const char *text)
 {
-    /* Without `mandatory`, the exchange silently discards a message that matches no binding. */
-    struct flotilla_outgoing message =
-        FLOTILLA_OUTGOING(.body = text, .body_size = strlen(text), .mandatory = 1);
+    struct flotilla_outgoing message = FLOTILLA_OUTGOING(.body = text, .body_size = strlen(text));
     char error[512];
 
     int status = flotilla_publish(sender, "logs", routing_key, &message, error, sizeof(error));

@@ -72,13 +72,14 @@ struct flotilla_outgoing {
     /* 1 to 255, where higher is earlier. 0 selects the queue's default-priority, and FLOTILLA_PRIORITY_ZERO
      * the lowest priority. */
     int priority;
-    /* If nonzero, a message that an exchange routes to no queue fails with FLOTILLA_ERR_NO_ROUTE. Otherwise
-     * the exchange discards it. */
+    /* A message that an exchange routes to no queue fails with FLOTILLA_ERR_NO_ROUTE. With
+     * FLOTILLA_ALLOW_UNROUTABLE, the exchange discards it instead. */
     int mandatory;
 };
 #define FLOTILLA_OUTGOING(...) FLOTILLA_INIT(flotilla_outgoing, __VA_ARGS__)
 
-#define FLOTILLA_DELAY_ZERO INT64_MIN
+#define FLOTILLA_DELAY_ZERO       INT64_MIN
+#define FLOTILLA_ALLOW_UNROUTABLE (-1)
 
 enum flotilla_message_state {
     FLOTILLA_MESSAGE_READY = 1,

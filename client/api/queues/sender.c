@@ -105,7 +105,7 @@ static int submit(struct flotilla_sender *sender, struct send_message message, c
     if (rc != 0)
         return rc;
     message.content = &content;
-    message.is_mandatory |= content.mandatory && message.exchange[0] != '\0';
+    message.is_mandatory |= content.mandatory != FLOTILLA_ALLOW_UNROUTABLE && message.exchange[0] != '\0';
     rc = send_buffer_add(sender->buffer, &message, sender->settings.block_ms, &reason);
     if (rc != 0)
         return client_error(error, error_size, rc, "%s", reason);

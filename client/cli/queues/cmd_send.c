@@ -252,7 +252,7 @@ static int run_sending(const struct cli_command *self, struct sending *c, const 
     if (status == CLI_OK)
         status = session_open_for_messages(self, s);
     if (status == CLI_OK) {
-        c->message.mandatory = !c->allows_unroutable;
+        c->message.mandatory = c->allows_unroutable ? FLOTILLA_ALLOW_UNROUTABLE : 0;
         int result = begin_encoding(s, &c->options.encoding, &c->message);
         if (result == 0)
             result = send_and_confirm(c);

@@ -259,7 +259,9 @@ TEST(test_exchange_routes_by_its_bindings)
     expect(FLOTILLA_ERR_UNKNOWN_EXCHANGE, flotilla_publish(sender, "events", "user.new", TEXT("x"), ERROR));
     expect(0, flotilla_exchange_create(client, &exchange, TIMEOUT_MS, NULL, ERROR));
     expect(0, flotilla_bind(client, &binding, TIMEOUT_MS, ERROR));
-    expect(0, flotilla_publish(sender, "events", "order.new", TEXT("dropped"), ERROR));
+    expect(0, flotilla_publish(sender, "events", "order.new",
+                               TEXT("dropped", .mandatory = FLOTILLA_ALLOW_UNROUTABLE), ERROR));
+    expect(FLOTILLA_ERR_NO_ROUTE, flotilla_publish(sender, "events", "order.new", TEXT("x"), ERROR));
     expect(FLOTILLA_ERR_NO_ROUTE,
            flotilla_publish(sender, "events", "order.new", TEXT("x", .mandatory = 1), ERROR));
     expect(0, flotilla_publish(sender, "events", "user.new", TEXT("routed"), ERROR));
