@@ -5,7 +5,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/cluster/metadata/log/state_machine.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "tests/fuzz/support/logged_in.h"
 #include "tests/unit/support/protocols/registry_client.h"
 #include <stdlib.h>

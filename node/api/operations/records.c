@@ -9,7 +9,7 @@
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
 #include "node/service/queue_router/key_locator.h"
-#include "node/service/schemas/text_search.h"
+#include "node/service/schemas/record_search.h"
 #include "proto/lost_records.h"
 #include "proto/partitioner.h"
 #include "proto/util/memory.h"

@@ -8,7 +8,7 @@
 #include "node/service/name_gate.h"
 #include "node/service/queues/definitions/definitions.h"
 #include "node/service/relay.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "node/service/schemas/contract.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"

@@ -9,7 +9,7 @@
 #include "node/service/data/positions.h"
 #include "node/service/data/record_copy.h"
 #include "node/service/partition_router.h"
-#include "node/service/schemas/text_search.h"
+#include "node/service/schemas/record_search.h"
 #include "node/service/service.h"
 #include "proto/error.h"
 #include "proto/util/memory.h"

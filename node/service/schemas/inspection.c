@@ -1,6 +1,6 @@
 /* Checks keys and values against the terms of a contract, and describes the violations. */
 #include "node/service/schemas/inspection.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "proto/error.h"
 #include "proto/record.h"
 #include "proto/util/memory.h"

@@ -5,7 +5,7 @@
 
 #include "node/api/call.h"
 #include "node/service/queues/inspect/inspect.h"
-#include "node/service/schemas/text_search.h"
+#include "node/service/schemas/record_search.h"
 
 /* Starts zeroed, and needs no cleanup. */
 struct message_search {

@@ -2,7 +2,7 @@
 #include "node/cluster/metadata/log/state_machine.h"
 #include "node/cluster/metadata/metadata_tables.h"
 #include "node/cluster/metadata/schemas/schema_tables.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "proto/error.h"
 #include "proto/util/thread.h"
 #include <malloc.h>

@@ -3,7 +3,7 @@
 #include "node/partition/internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/produce.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "node/service/schemas/inspection.h"
 #include "node/service/schemas/registry.h"
 #include "proto/error.h"

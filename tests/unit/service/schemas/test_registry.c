@@ -2,7 +2,7 @@
  * nodes. */
 #include "node/app/node_internal.h"
 #include "node/service/metadata_view.h"
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "node/service/schemas/registry.h"
 #include "proto/error.h"
 #include "proto/util/units.h"

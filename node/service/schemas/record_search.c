@@ -1,5 +1,5 @@
 /* Implements text_search.h. */
-#include "node/service/schemas/text_search.h"
+#include "node/service/schemas/record_search.h"
 #include "node/base/assert.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"

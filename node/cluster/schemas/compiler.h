@@ -4,8 +4,8 @@
  * worker thread, which compiles it on first use. Units are reference-counted, and stay valid after their
  * schemas are deleted or evicted. Only schema_unit_compile and schema_unit_memory may be called outside the
  * event loop. */
-#ifndef SERVICE_SCHEMAS_COMPILER_H
-#define SERVICE_SCHEMAS_COMPILER_H
+#ifndef CLUSTER_SCHEMAS_COMPILER_H
+#define CLUSTER_SCHEMAS_COMPILER_H
 
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/schemas/schemas.h"

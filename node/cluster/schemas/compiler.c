@@ -1,5 +1,5 @@
 /* Units of compilation and their cache. */
-#include "node/service/schemas/compiler.h"
+#include "node/cluster/schemas/compiler.h"
 #include "proto/util/memory.h"
 #include "schema/json_text.h"
 #include <stdatomic.h>
