@@ -46,7 +46,7 @@ extern const struct field header_fields[], schema_use_fields[], history_fields[]
     STRING_IN("search", OPTIONAL, 1, 255,                                                                    \
               "Only messages with this text in the key, the value or a header, in any case.")
 #define SEARCH_WARNING_FIELD                                                                                 \
-    STRING("warning", OPTIONAL, "The reason why the search for text may have missed a message.")
+    STRING("warning", OPTIONAL, "The reason why the filter or the search for text may have missed a message.")
 #define NEW_RECORD_FIELDS RECORD_CONTENT_FIELDS, MAP("headers", OPTIONAL, "The headers.")
 
 /* Converts a FIELD_MAP, which may be NULL. The result lives as long as the call and `map`. */

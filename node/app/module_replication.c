@@ -15,6 +15,7 @@
 #include "node/service/forwarding.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/holds.h"
+#include "node/service/schemas/filter_rights.h"
 #include "node/service/storage_quota.h"
 #include "node/session/authorize.h"
 #include "node/transaction/runtime.h"
@@ -275,6 +276,8 @@ static int create_queue_runtime(struct module_start *s)
         .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
         .admit = storage_quota_admit,
         .hold_yields = hold_yields,
+        .may_read_schema = author_may_read_schema,
+        .compiler = n->service.schema_compiler,
         .admit_data = &n->service,
         .republish = server_republish,
         .republish_data = &n->server,

@@ -214,6 +214,8 @@
     X(REMOVAL_IGNORES_LEASES, "a queue whose messages are all in flight counts as empty")                    \
     X(SCHEMA_REVISION_IGNORED, "a schema is registered although its subject has changed since the check")    \
     X(STALE_CONTRACT, "a node rejects a message by a contract without catching up with the metadata")        \
+    X(FILTER_MISSES_SCHEMA, "a filter gives up on a schema without catching up with the metadata")           \
+    X(UNDECODABLE_SKIPPED, "a queue passes over a record that its filter cannot decode")                     \
     X(CHECK_OVERTAKEN, "a publisher's message overtakes one that is being checked against its contract")     \
     X(DECLINE_UNCOUNTED, "a queue does not count the messages that it declines")                             \
     X(DECLINED_DROPPED, "a copy that a queue declines is counted as a dead letter, and dropped")             \

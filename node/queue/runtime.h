@@ -39,6 +39,9 @@ struct queue_runtime_options {
     void *admit_data;
     /* See struct queue_engine_runtime. It receives `admit_data`, and may be NULL. */
     bool (*hold_yields)(void *data, uint64_t log_id, uint64_t queue_id, bool delays_erasure);
+    bool (*may_read_schema)(void *data, const Flotilla__Author *author,
+                            int32_t id); /* Likewise, but required. */
+    struct schema_compiler *compiler;
     republish_fn *republish;
     void *republish_data;
     struct forwarding_guard guard;

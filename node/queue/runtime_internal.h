@@ -2,6 +2,7 @@
  *
  *   runtime.c           the engines, and the events that reach them
  *   runtime_requests.c  the changes of definitions that engines request
+ *   runtime_filters.c   the services for filters
  *   runtime_metrics.c   the metrics of each queue
  *   runtime_reports.c   removed messages, and the use of the disk */
 #ifndef QUEUE_RUNTIME_INTERNAL_H
@@ -67,7 +68,15 @@ struct runtime_metrics {
     uint64_t generation, moved_keys, duplicates;
     uint64_t timing_series; /* The number of series that have histograms. */
     struct env_timer refresh;
-    struct metric node_metrics[5];
+    struct metric node_metrics[6];
+};
+
+struct runtime_filters {
+    struct cluster_op catch_up;
+    bool is_catching_up;
+    uint64_t started, completed; /* The numbers of the latest catch-up, and of the latest successful one. */
+    uint64_t undecodable;
+    struct log_limit log;
 };
 
 struct queue_runtime {
@@ -91,6 +100,7 @@ struct queue_runtime {
     uint64_t generation;
     uint64_t change_cursor;           /* See metadata_read_changes. */
     struct runtime_request *requests; /* Hash table, keyed by queue id and kind. */
+    struct runtime_filters filters;
     struct runtime_metrics metrics;
     struct recent_drop drops[RECENT_DROPS];
     struct report_budget {
@@ -123,6 +133,13 @@ void runtime_request(struct queue_runtime *runtime, enum runtime_request_kind ki
 void runtime_lift_fence(void *data, uint64_t log_id, uint64_t queue_id, uint64_t number);
 /* Frees the requests that are waiting. The others are freed when the cluster completes them. */
 void runtime_requests_stop(struct queue_runtime *runtime);
+
+/* ---- runtime_filters.c, which implements these callbacks of struct queue_engine_runtime ---- */
+
+bool runtime_has_caught_up(void *data, uint64_t *ticket);
+bool runtime_may_read_schema(void *data, const Flotilla__Author *author, int32_t id);
+void runtime_report_undecodable(void *data, const struct queue_log *log, uint64_t queue_id, int64_t offset,
+                                const char *cause);
 
 /* ---- runtime_reports.c ---- */
 

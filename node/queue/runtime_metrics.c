@@ -497,6 +497,9 @@ void runtime_metrics_start(struct queue_runtime *runtime)
     metrics_add_counter(m, &metrics[4], "flotilla_duplicates_total",
                         "Messages that queues and topics have dropped, because they repeat an id.", NULL,
                         &runtime->metrics.duplicates);
+    metrics_add_counter(m, &metrics[5], "flotilla_queue_undecodable_total",
+                        "Times that the filter of a queue, a consumer or a scan could not decode a message.",
+                        NULL, &runtime->filters.undecodable);
 }
 
 void runtime_metrics_stop(struct queue_runtime *runtime)

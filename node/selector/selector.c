@@ -1,6 +1,7 @@
 /* Evaluates a compiled selector, in the three-valued logic of SQL. */
 #include "node/selector/selector_lexer.h"
 
+#include "node/base/assert.h"
 #include "node/selector/json_reader.h"
 #include "proto/amqp/message.h"
 #include "proto/queue/death.h"
@@ -10,7 +11,14 @@
 
 struct evaluation {
     const struct record *record;
-    struct json_reader body;
+    struct content_decoder *decoder;
+    struct part {
+        bool is_open;
+        struct content content;
+        struct json_reader json;
+    } parts[CONTENT_PARTS];
+    struct content_problem problem; /* Of the latest operand that was undecodable. */
+    unsigned problems;              /* Counts those operands. */
     bool converts_strings;
     enum jms_view view;
     const struct shown_position *position;
@@ -53,7 +61,7 @@ static bool is_number(struct value v)
 
 static bool is_string(struct value v)
 {
-    return v.type == VALUE_STRING || v.type == VALUE_TEXT;
+    return v.type == VALUE_STRING || v.type == VALUE_TEXT || v.type == VALUE_NUMERAL;
 }
 
 static bool is_text(struct value v, const char *word)
@@ -65,7 +73,9 @@ static bool is_text(struct value v, const char *word)
 /* These two functions return NULL for a value that does not convert. */
 static struct value as_number(struct value v)
 {
-    return v.type == VALUE_TEXT ? selector_message_number(v.bytes, v.size) : is_number(v) ? v : null;
+    if (v.type == VALUE_TEXT || v.type == VALUE_NUMERAL)
+        return selector_message_number(v.bytes, v.size);
+    return is_number(v) ? v : null;
 }
 
 static struct value as_boolean(struct value v)
@@ -241,15 +251,71 @@ static struct json_item find_field(struct json_reader *r, const struct json_item
     return found;
 }
 
+/* Returns NULL, which judge_condition replaces by every possible value. */
+static struct value undecodable(struct evaluation *ev, struct content_problem problem)
+{
+    if (ev->problem.fault != CONTENT_PENDING)
+        ev->problem = problem;
+    ev->problems++;
+    return null;
+}
+
+static struct part *open_part(struct evaluation *ev, enum content_part which)
+{
+    struct part *p = &ev->parts[which];
+    if (!p->is_open) {
+        p->is_open = true;
+        content_open(&p->content, ev->decoder, ev->record, which);
+        p->json.text = (const char *)p->content.data;
+        p->json.size = p->content.size;
+    }
+    return p;
+}
+
+/* A schema whose type is a string, as is usual for keys, yields that string without its quotes. */
+static struct value whole_value(struct evaluation *ev, enum content_part which)
+{
+    struct part *p = open_part(ev, which);
+    if (p->content.problem.fault != CONTENT_READABLE)
+        return undecodable(ev, p->content.problem);
+    if (p->content.problem.schema_id != 0) {
+        struct json_item root;
+        json_reader_root(&p->json, &root);
+        if (root.kind == ITEM_STRING && json_reader_finish(&p->json))
+            return string(VALUE_TEXT, root.text, root.size);
+    }
+    return string(VALUE_TEXT, p->content.data, p->content.size);
+}
+
+/* Returns true for digits with an optional sign and fraction, and without a leading zero. */
+static bool is_numeral(struct value v)
+{
+    const size_t start = v.size > 0 && v.bytes[0] == '-';
+    for (size_t i = start; i < v.size; i++)
+        if ((v.bytes[i] < '0' || v.bytes[i] > '9') && (v.bytes[i] != '.' || i == start))
+            return false;
+    const bool is_padded = v.size > start + 1 && v.bytes[start] == '0' && v.bytes[start + 1] != '.';
+    return !is_padded && is_number(selector_message_number(v.bytes, v.size));
+}
+
 /* Each field reads the body again, because a tree could take a hundred times its size. */
 static struct value field_value(struct evaluation *ev, const struct expression *path)
 {
+    struct part *p = open_part(ev, CONTENT_VALUE);
+    struct content_problem problem = p->content.problem;
+    if (problem.fault != CONTENT_READABLE)
+        return undecodable(ev, problem);
     struct json_item root;
-    ev->body.text = (const char *)ev->record->value;
-    ev->body.size = ev->record->value_size;
-    json_reader_root(&ev->body, &root);
-    const struct json_item field = find_field(&ev->body, &root, path);
-    return json_reader_finish(&ev->body) ? item_value(&field) : null;
+    json_reader_root(&p->json, &root);
+    const struct json_item field = find_field(&p->json, &root, path);
+    if (!json_reader_finish(&p->json)) {
+        problem.fault = content_fault_without_json(&p->content, ev->decoder, ev->record);
+        return problem.fault != CONTENT_READABLE ? undecodable(ev, problem) : null;
+    }
+    struct value v = item_value(&field);
+    if (v.type == VALUE_STRING && p->content.converted.size > 0 && is_numeral(v))
+        v.type = VALUE_NUMERAL;
+    return v;
 }
 
 /* ---- arithmetic ---- */
@@ -299,7 +365,7 @@ static struct value calculate(enum expression_kind kind, struct value a, struct 
 /* Returns 0 for values of different types, which JMS makes every comparison false for. */
 static unsigned order_of(struct value a, struct value b)
 {
-    if (is_string(a) && is_string(b)) {
+    if (is_string(a) && is_string(b) && (a.type != VALUE_NUMERAL || b.type != VALUE_NUMERAL)) {
         int order = memcmp(a.bytes, b.bytes, a.size < b.size ? a.size : b.size);
         return order != 0 ? ORDER_OF(order, 0) : ORDER_OF(a.size, b.size);
     }
@@ -400,13 +466,13 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
     case EXPRESSION_LITERAL:
         return e->value;
     case EXPRESSION_KEY:
-        return string(VALUE_TEXT, record->key, record->key_size);
+        return whole_value(ev, CONTENT_KEY);
     case EXPRESSION_OFFSET:
         return integer(record->offset);
     case EXPRESSION_TIMESTAMP:
         return integer(record->timestamp_ms);
     case EXPRESSION_BODY:
-        return string(VALUE_TEXT, record->value, record->value_size);
+        return whole_value(ev, CONTENT_VALUE);
     case EXPRESSION_HEADER:
         return header_value(record, e->value);
     case EXPRESSION_PROPERTY:
@@ -442,23 +508,78 @@ static struct value evaluate(struct evaluation *ev, const struct expression *e)
     return null;
 }
 
+/* ---- verdicts ---- */
+
+enum { MAY_BE_TRUE = 1, MAY_BE_FALSE = 2, MAY_BE_UNKNOWN = 4, MAY_BE_ANYTHING = 7 };
+
+static unsigned negate_outcomes(unsigned outcomes)
+{
+    return (outcomes & MAY_BE_UNKNOWN) | (outcomes & MAY_BE_TRUE) << 1 | (outcomes & MAY_BE_FALSE) >> 1;
+}
+
+static unsigned and_outcomes(unsigned a, unsigned b)
+{
+    const bool may_avoid_false = a != MAY_BE_FALSE && b != MAY_BE_FALSE;
+    return (a & b & MAY_BE_TRUE) | ((a | b) & (MAY_BE_FALSE | (may_avoid_false ? MAY_BE_UNKNOWN : 0)));
+}
+
+/* Returns the outcomes that the condition could have if its undecodable operands were known. The other
+ * operands can thus decide, in whichever order they stand. */
+static unsigned judge_condition(struct evaluation *ev, const struct expression *e)
+{
+    if (e->kind == EXPRESSION_NOT)
+        return negate_outcomes(judge_condition(ev, e->left));
+    if (e->kind == EXPRESSION_AND) {
+        const unsigned left = judge_condition(ev, e->left);
+        return left == MAY_BE_FALSE ? left : and_outcomes(left, judge_condition(ev, e->right));
+    }
+    if (e->kind == EXPRESSION_OR) {
+        const unsigned left = judge_condition(ev, e->left);
+        return left == MAY_BE_TRUE
+                   ? left
+                   : negate_outcomes(
+                         and_outcomes(negate_outcomes(left), negate_outcomes(judge_condition(ev, e->right))));
+    }
+    const unsigned problems = ev->problems;
+    const struct value v = as_boolean(evaluate(ev, e));
+    if (ev->problems != problems)
+        return MAY_BE_ANYTHING;
+    return v.type == VALUE_NULL ? MAY_BE_UNKNOWN : v.boolean ? MAY_BE_TRUE : MAY_BE_FALSE;
+}
+
+struct selector_verdict selector_judge(const struct selector *selector, const struct record *record,
+                                       const struct shown_position *position, struct content_decoder *decoder)
+{
+    static const struct shown_position nowhere;
+    struct evaluation ev = {.record = record,
+                            .decoder = decoder,
+                            .converts_strings = selector->converts_strings,
+                            .view = selector->view,
+                            .position = position != NULL ? position : &nowhere};
+    const unsigned outcomes = judge_condition(&ev, selector->root);
+    for (struct part *p = ev.parts; p < ev.parts + CONTENT_PARTS; p++) {
+        if (p->is_open) {
+            json_reader_close(&p->json);
+            content_close(&p->content);
+        }
+    }
+    bytes_close(&ev.message_id.shown);
+    bytes_close(&ev.correlation_id.shown);
+    if (outcomes == MAY_BE_TRUE || (outcomes & MAY_BE_TRUE) == 0)
+        return (struct selector_verdict){.matches = outcomes == MAY_BE_TRUE};
+    return (struct selector_verdict){.problem = ev.problem};
+}
+
 bool selector_matches(const struct selector *selector, const struct record *record)
 {
-    return selector_matches_at(selector, record, &(struct shown_position){0});
+    return selector_matches_at(selector, record, NULL);
 }
 
 bool selector_matches_at(const struct selector *selector, const struct record *record,
                          const struct shown_position *position)
 {
-    struct evaluation ev = {.record = record,
-                            .converts_strings = selector->converts_strings,
-                            .view = selector->view,
-                            .position = position};
-    struct value result = as_boolean(evaluate(&ev, selector->root));
-    json_reader_close(&ev.body);
-    bytes_close(&ev.message_id.shown);
-    bytes_close(&ev.correlation_id.shown);
-    return result.type == VALUE_BOOLEAN && result.boolean;
+    ASSERT(!selector->is_filter);
+    return selector_judge(selector, record, position, NULL).matches;
 }
 
 /* ---- correlation ids ---- */

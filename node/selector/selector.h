@@ -7,6 +7,7 @@
 #ifndef SELECTOR_SELECTOR_H
 #define SELECTOR_SELECTOR_H
 
+#include "node/selector/content.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 
@@ -44,8 +45,23 @@ int selector_compile_as(enum selector_syntax syntax, const char *text, struct se
 /* Returns an upper estimate of its memory, or 0 for NULL. */
 size_t selector_memory_bytes(const struct selector *selector);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
-/* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
+
+struct shown_position; /* See positioned.h. */
+struct selector_verdict {
+    bool matches;
+    struct content_problem problem; /* Has a fault if the result depends on undecodable content. */
+};
+/* Evaluates the condition on the record's content (content.h). A missing field is NULL, which makes a
+ * comparison unknown. A record with a fault does not match, and the caller must report it. The decoder is
+ * called at most once for each part, and only if the evaluation reaches that part. `position` may be NULL. */
+struct selector_verdict selector_judge(const struct selector *selector, const struct record *record,
+                                       const struct shown_position *position,
+                                       struct content_decoder *decoder);
+/* Does the same for a JMS selector or a term, which cannot read content. A filter fails an assertion,
+ * whatever its text is, so that no caller can apply one to encoded bytes. */
 bool selector_matches(const struct selector *selector, const struct record *record);
+/* Returns true if the selector has `key`, or `body` or a field of it. */
+bool selector_reads(const struct selector *selector, enum content_part part);
 /* Returns a value that one of the `correlation-id` headers of every matching record has, or NULL if the
  * selector does not obviously require one. */
 const unsigned char *selector_correlation_id(const struct selector *selector, size_t *size);
@@ -56,8 +72,10 @@ struct record_sizes {
     size_t headers;
 };
 struct record_sizes record_sizes_of(const struct record *record);
-/* Returns an upper estimate of the nanoseconds that selector_matches takes. It can be seconds, so a caller on
- * the event loop must check it first. */
+/* Returns an upper estimate of the nanoseconds that an evaluation takes, without the decoding. It can be
+ * seconds, so a caller on the event loop must check it first. */
 uint64_t selector_cost(const struct selector *selector, struct record_sizes sizes);
+/* Returns what a part adds to that if it decodes to so many bytes. */
+uint64_t selector_part_cost(const struct selector *selector, enum content_part part, size_t size);
 
 #endif

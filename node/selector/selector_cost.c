@@ -48,6 +48,7 @@ static void add_expression(struct selector_weights *w, const struct expression *
     w->per_header += e->kind == EXPRESSION_HEADER ? HEADER_COST : is_typed(e) ? PROPERTY_COST : 0;
     w->per_other_byte += e->kind == EXPRESSION_JMS; /* An id may be copied. */
     w->per_body_byte += e->kind == EXPRESSION_FIELD ? JSON_BYTE_COST : 0;
+    w->per_header += e->kind == EXPRESSION_FIELD ? HEADER_COST : 0; /* See content_fault_without_json. */
     if (e->kind == EXPRESSION_LIKE) {
         uint32_t words = (uint32_t)like_words(e->pattern);
         w->fixed += words * LIKE_SETUP_COST;
@@ -74,9 +75,30 @@ static void add_expression(struct selector_weights *w, const struct expression *
     }
 }
 
+static void note_reads(struct selector *s, const struct expression *e)
+{
+    for (; e != NULL; e = e->next) {
+        s->reads[CONTENT_KEY] |= e->kind == EXPRESSION_KEY;
+        s->reads[CONTENT_VALUE] |= e->kind == EXPRESSION_BODY || e->kind == EXPRESSION_FIELD;
+        note_reads(s, e->left);
+        note_reads(s, e->right);
+    }
+}
+
 void selector_weigh(struct selector *s)
 {
     add_expression(&s->weights, s->root);
+    note_reads(s, s->root);
+}
+
+bool selector_reads(const struct selector *s, enum content_part part)
+{
+    return s->reads[part];
+}
+
+uint64_t selector_part_cost(const struct selector *s, enum content_part part, size_t size)
+{
+    return (uint64_t)(part == CONTENT_KEY ? s->weights.per_other_byte : s->weights.per_body_byte) * size;
 }
 
 uint64_t selector_cost(const struct selector *s, struct record_sizes sizes)

@@ -512,6 +512,7 @@ static int compile(const char *text, enum dialect dialect, struct selector **sel
         return ERR_INVALID_SELECTOR;
     }
     selector_weigh(s);
+    s->is_filter = dialect != DIALECT_JMS;
     *selector = s;
     return 0;
 }

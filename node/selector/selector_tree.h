@@ -12,6 +12,7 @@ enum value_type {
     VALUE_REAL,
     VALUE_STRING,
     VALUE_TEXT,     /* A string without a declared type, which converts to a number or boolean on demand. */
+    VALUE_NUMERAL,  /* A string that may be how Avro or Protobuf shows a decimal or a 64-bit integer. */
     VALUE_COMPOUND, /* An object, an array, bytes or NaN. It is not NULL, and it equals nothing. */
 };
 
@@ -90,6 +91,8 @@ struct selector {
     const struct expression *root;
     struct selector_weights weights;
     enum jms_view view;
+    bool is_filter; /* It has the syntax SELECTOR_FILTER. */
+    bool reads[CONTENT_PARTS];
     bool converts_strings; /* A string property is a VALUE_TEXT. */
 };
 
@@ -113,7 +116,7 @@ struct expression *expression_like(struct arena *arena, const struct expression 
                                    int escape);
 unsigned expression_types(const struct expression *e);
 
-/* Sets the weights of a complete tree. */
+/* Sets `weights` and `reads` for a complete tree. */
 void selector_weigh(struct selector *s);
 /* Takes time in proportion to the size of the text and to like_words. */
 bool like_matches(const int16_t *pattern, struct value text);

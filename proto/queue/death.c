@@ -8,10 +8,9 @@
 #include "proto/queue/fields.h"
 
 static const char *const REASON_NAMES[] = {
-    [DEATH_REJECTED] = "rejected",
-    [DEATH_EXPIRED] = "expired",
-    [DEATH_MAXLEN] = "maxlen",
-    [DEATH_DELIVERY_LIMIT] = "delivery_limit",
+    [DEATH_REJECTED] = "rejected",       [DEATH_EXPIRED] = "expired",
+    [DEATH_MAXLEN] = "maxlen",           [DEATH_DELIVERY_LIMIT] = "delivery_limit",
+    [DEATH_UNDECODABLE] = "undecodable",
 };
 
 static bool equals(const char *text, size_t size, const char *expected)
@@ -21,12 +20,12 @@ static bool equals(const char *text, size_t size, const char *expected)
 
 const char *death_reason_name(enum death_reason reason)
 {
-    return reason >= DEATH_REJECTED && reason <= DEATH_DELIVERY_LIMIT ? REASON_NAMES[reason] : NULL;
+    return reason >= DEATH_REJECTED && reason <= DEATH_REASON_MAX ? REASON_NAMES[reason] : NULL;
 }
 
 enum death_reason death_reason_parse(const char *name, size_t size)
 {
-    for (enum death_reason reason = DEATH_REJECTED; reason <= DEATH_DELIVERY_LIMIT; reason++)
+    for (enum death_reason reason = DEATH_REJECTED; reason <= DEATH_REASON_MAX; reason++)
         if (equals(name, size, REASON_NAMES[reason]))
             return reason;
     return 0;

@@ -27,8 +27,15 @@
 enum { DEATHS_MAX = 64 /* Limit on the entries of a history. The oldest are dropped. */ };
 
 /* The values are stored in state entries and must not change. */
-enum death_reason { DEATH_REJECTED = 1, DEATH_EXPIRED, DEATH_MAXLEN, DEATH_DELIVERY_LIMIT };
-/* Returns "rejected", "expired", "maxlen" or "delivery_limit"; NULL for an invalid value. */
+enum death_reason {
+    DEATH_REJECTED = 1,
+    DEATH_EXPIRED,
+    DEATH_MAXLEN,
+    DEATH_DELIVERY_LIMIT,
+    DEATH_UNDECODABLE, /* Needs FEATURE_LEVEL_1_1. */
+    DEATH_REASON_MAX = DEATH_UNDECODABLE,
+};
+/* Returns "rejected", "expired", "maxlen", "delivery_limit" or "undecodable"; NULL for an invalid value. */
 const char *death_reason_name(enum death_reason reason);
 /* Returns the reason with this name, or 0. */
 enum death_reason death_reason_parse(const char *name, size_t size);

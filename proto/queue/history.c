@@ -22,7 +22,8 @@ static void describe_death(const struct death *death, char text[TEXT_SIZE])
     static const char *const phrases[] = {[DEATH_REJECTED] = "A consumer rejected it in",
                                           [DEATH_EXPIRED] = "It expired in",
                                           [DEATH_MAXLEN] = "It did not fit into",
-                                          [DEATH_DELIVERY_LIMIT] = "It used up its attempts in"};
+                                          [DEATH_DELIVERY_LIMIT] = "It used up its attempts in",
+                                          [DEATH_UNDECODABLE] = "A filter could not decode it in"};
     char repetitions[64] = "";
     if (death->count > 1)
         snprintf(repetitions, sizeof(repetitions), ", for the first of %" PRId64 " times", death->count);

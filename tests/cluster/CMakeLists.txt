@@ -87,7 +87,7 @@ cluster_tests(protocols FILES test_listeners.py test_protocol.sh)
 cluster_tests(protocols LONG FILES test_protocol_defaults.py test_shared_ports.py test_sqs_listener.py)
 
 cluster_tests(queues FILES test_queue_cli.sh test_queues.c test_redrive.py test_webhooks.py)
-cluster_tests(queues LONG FILES test_webhook_faults.py)
+cluster_tests(queues LONG FILES test_filters.py test_webhook_faults.py)
 cluster_tests(queues LONG HEAVY FILES test_queue_limits.py)
 
 cluster_tests(runbooks LONG FILES test_backup.py test_certificates.py test_clients.py test_clock.py test_identity.py

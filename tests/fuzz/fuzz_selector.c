@@ -6,10 +6,10 @@
 #include "node/selector/attributes.h"
 #include "node/selector/filter_policy.h"
 #include "node/selector/json_reader.h"
-#include "node/selector/selector.h"
 #include "proto/error.h"
 #include "proto/queue/message.h"
 #include "proto/util/memory.h"
+#include "tests/unit/selector/helper_plain.h"
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,7 +35,7 @@ static bool matches(const char *text, const struct record *record)
     struct error error = {0};
     int status = selector_compile(text, &selector, &error);
     ASSERT(status == 0 || (status == ERR_INVALID_SELECTOR && error.message[0] != '\0'));
-    bool result = status == 0 && selector_matches(selector, record);
+    bool result = status == 0 && matches_plain(selector, record);
     selector_destroy(selector);
     return result;
 }

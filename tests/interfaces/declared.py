@@ -14,7 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 MEMBER = r"(?:^|,)\s*(\w+)"  # Of an enum.
 # These members count or combine the others.
-GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|LANES|MODES|OUTCOMES|REASONS|ROLES|RULES|STATES|TIMINGS|TYPES|VALUES|\w+ITIES|TYPE_END|OPERATION_END)|RULES_OF_\w+"
+GROWING = r"(?!FLOTILLA_|ERR_)\w+_(ARGUMENTS|CAUSES|KINDS|LANES|MODES|OUTCOMES|REASONS|ROLES|RULES|STATES|TIMINGS|TYPES|VALUES|\w+ITIES|TYPE_END|OPERATION_END)|DEATH_REASON_MAX|RULES_OF_\w+"
 # These enums have explicit values, but are neither stored nor sent, or another project defines them.
 EXEMPT_ENUMS = set("""
     command_kind consensus_guard definition_kind disk_limit disk_space env_open_flag fetch_state field_flag heap_kind

@@ -9,7 +9,8 @@ TABLE = "tests/unit/service/test_async.c"
 REQUEST_LAYERS = ("session", "service", "monitor", "api")
 # A settlement exists for each message, and often has no callback. The relay is a transport below the requests.
 # The queries of health and metrics may call back within the call, because they must respond while the node stops.
-WITHOUT_HEADER = {"lease_settle", "lease_release_worker", "relay_send", "host_health_query", "status_report_prepare", "scrape_host"}
+# A search repeats the worker job of its caller's request.
+WITHOUT_HEADER = {"record_search_repeat", "lease_settle", "lease_release_worker", "relay_send", "host_health_query", "status_report_prepare", "scrape_host"}
 STRUCT = re.compile(r"^struct (\w+) \{\n(.*?)^\};", re.M | re.S)
 FUNCTION = re.compile(r"(^/\*(?:(?!\*/).)*\*/\n)?^\w[\w *]*?(\w+)\(([^;{]*)\);", re.M | re.S)
 

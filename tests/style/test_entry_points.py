@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that no code bypasses the modules that remove objects, delete from the archive, decide on retries, and count records.
+"""Checks that no code bypasses the modules that remove objects, delete from the archive, apply filters, decide on retries, and count records.
 
 Each rule names one link of the chain from a request to its effect, and the only files that may use it."""
 import pathlib
@@ -35,6 +35,12 @@ ARCHIVE_DELETIONS = {
     r"bucket_set_guard\b": ["archive/backup/backup.c"],
     r"STORE_DELETE\b": ["bucket/bucket.c"],
     r"\b(s3|file)_store_create\b": ["bucket/bucket.c"],
+}
+
+# A filter's verdict can be "undecodable", which these files report. selector_matches asserts that it has no filter.
+FILTERS = {
+    r"\bselector_judge\(": ["selector/selector.c", "queue/leader/filter.c", "service/schemas/record_search.c"],
+    r"\bselector_matches(_at)?\(": ["selector/selector.c", METADATA + "queues/queue_routing.c", "frontend/common/destinations/browser.c"],
 }
 
 # These files may test for ERROR_RETRIABLE besides base/retry.c. They choose the error that a client gets.
@@ -94,6 +100,7 @@ def main():
     sources = {str(path.relative_to(NODE)): statements(path) for path in NODE.rglob("*.[ch]")}
     problems = [*check(sources, REMOVALS, "call removal_start instead"),
                 *check(sources, ARCHIVE_DELETIONS, "call bucket_delete instead, which asks the archive's guard"),
+                *check(sources, FILTERS, "use record_search.h or queue/leader/filter.h, which decode and report"),
                 *check_retries(), *check_subtractions()]
     sys.exit("\n".join(sorted(problems)) or 0)
 

@@ -138,7 +138,7 @@ only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/lib
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
     client/cli/local/ client/cli/util/port_options.h client/cli/apply/ client/cli/util/yaml_mistakes. client/cli/topics/cmd_consume.c client/cli/pipe/plan.c \
-    client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c
+    client/cli/migrate/kafka/settings.c client/cli/migrate/rabbitmq/survey.c client/cli/schemas/filtering.h
 only "the client's driver" '#include "client/driver/' client/driver/ client/api/
 only "the client's private headers" '#include "client/(core|driver|api)/' client/core/ client/driver/ client/api/ tests/ \
     client/cli/cluster/node_control.c client/cli/migrate/kafka/target.c client/cli/migrate/kafka/scram_login.c

@@ -21,7 +21,7 @@ enum { STEPS_PER_S = 10 };
 #define DEAD_OPTIONS(d)                                                                                      \
     SELECTION_OPTIONS((d).selection),                                                                        \
     {"reason", 0, CLI_CONDITION, &(d).selection.reason, "REASON", "select by reason: rejected, delivery_limit, "  \
-     "expired or maxlen", 0, 0},                                                                             \
+     "expired, maxlen or undecodable", 0, 0},                                                                \
     HOLDER_OPTIONS(d)
 /* clang-format on */
 
@@ -34,7 +34,8 @@ static int parse(const struct cli_command *self, struct dead_letters *d, const s
     const char *reason = d->selection.reason;
     if (status != CLI_OK || reason == NULL || death_reason_parse(reason, strlen(reason)) != 0)
         return status;
-    cli_error(self, "--reason takes rejected, delivery_limit, expired or maxlen, not \"%s\"", reason);
+    cli_error(self, "--reason takes rejected, delivery_limit, expired, maxlen or undecodable, not \"%s\"",
+              reason);
     return CLI_USAGE;
 }
 
@@ -337,6 +338,7 @@ static int count_or_discard(struct change *c)
         json_object_set_new(arguments, "limit", json_integer(limit < SCAN_PAGE_MAX ? limit : SCAN_PAGE_MAX));
     struct cli_progress progress = {0};
     uint64_t started_ns = cli_now_ns();
+    bool has_warned = false;
     int status;
     do {
         char count[32];
@@ -345,6 +347,7 @@ static int count_or_discard(struct change *c)
         json_decref(page);
         status = cli_call(&c->d.session, c->is_dry_run ? "countMessages" : "discardMessages",
                           json_copy(arguments), &page);
+        scan_warn_once(page, &has_warned);
         c->count += json_integer_value(json_object_get(page, "count"));
         if (cli_progress_is_due(&progress))
             cli_progress_print(&progress, "%s messages so far",

@@ -58,7 +58,7 @@ static json_t *browse_arguments(const struct cli_session *s, const struct select
     return arguments;
 }
 
-static void warn_once(const json_t *page, bool *has_warned)
+void scan_warn_once(const json_t *page, bool *has_warned)
 {
     if (!*has_warned && cli_member(page, "warning") != NULL) {
         cli_error(NULL, "%s", cli_member_text(page, "warning"));
@@ -76,7 +76,7 @@ int scan_browse(struct cli_session *s, const struct selection *selection, int64_
         json_object_set_new(arguments, "limit", json_integer(left < SCAN_PAGE_MAX ? left : SCAN_PAGE_MAX));
         json_decref(page);
         status = cli_call(s, "browseQueue", json_copy(arguments), &page);
-        warn_once(page, &has_warned);
+        scan_warn_once(page, &has_warned);
         json_array_extend(messages, json_object_get(page, "messages"));
         left -= (int64_t)json_array_size(json_object_get(page, "messages"));
     } while (left > 0 && json_object_set(arguments, "cursor", json_object_get(page, "cursor")) == 0);
@@ -215,7 +215,7 @@ static int export_all(struct stream *st, const struct selection *selection)
     do {
         json_decref(page);
         status = cli_call(st->session, "browseQueue", json_copy(arguments), &page);
-        warn_once(page, &st->has_warned);
+        scan_warn_once(page, &st->has_warned);
         if (status == 0)
             status = print_page(st, selection->queue, json_object_get(page, "messages"));
     } while (status == 0 && !st->has_more &&
@@ -250,7 +250,7 @@ static int follow(struct stream *st, const struct selection *selection)
     while (status == 0 && st->count < st->limit && !reader_is_gone()) {
         json_t *page, *messages = json_array();
         status = cli_call(st->session, "followQueue", json_copy(arguments), &page);
-        warn_once(page, &st->has_warned);
+        scan_warn_once(page, &st->has_warned);
         uint64_t missed = (uint64_t)json_integer_value(cli_member(page, "missed"));
         if (missed > 0)
             cli_error(NULL, "missed up to %" PRIu64 " message%s that the queue had already deleted", missed,

@@ -29,6 +29,8 @@ enum { SCAN_PAGE_MAX = 1000 }; /* The largest `limit` of an operation. */
 /* Returns the arguments for an operation that has the selection in its body, or NULL as json_pack does. */
 json_t *selection_arguments(const struct cli_session *s, const struct selection *selection);
 
+/* Prints the warning of a response, unless an earlier one had one. */
+void scan_warn_once(const json_t *page, bool *has_warned);
 /* Calls browseQueue until it has `limit` messages, or with 0 all. `result` receives a new object like that of
  * one call. Returns 0, or a library error that is explained in s->error; `result` is then NULL. */
 int scan_browse(struct cli_session *s, const struct selection *selection, int64_t limit, json_t **result);

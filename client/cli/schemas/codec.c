@@ -226,6 +226,14 @@ int codec_decode(struct codec *c, const void *data, size_t size, struct bytes *j
     return 0;
 }
 
+int codec_decode_binary(struct codec *c, const void *data, size_t size, struct bytes *json, bool *is_unknown,
+                        struct error *error)
+{
+    const struct entry *e = cache_get(c, schema_prefix_id(data, size));
+    *is_unknown = e->error.code == CODEC_ERR_CONTENT;
+    return e->compiled.format == &schema_json ? 0 : codec_decode(c, data, size, json, error);
+}
+
 /* ---- encoding ---- */
 
 /* Removes ":VERSION" or ":latest" from a name, and returns the version. Other colons belong to the subject.

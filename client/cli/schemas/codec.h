@@ -12,6 +12,8 @@
 #include "proto/error.h"
 
 enum { CODEC_ERR_CONTENT = FLOTILLA_ERR_CONTRACT_VIOLATED };
+/* The `retry_ms` of a reader. Binary data can look like a prefix, and must not cost a request per message. */
+enum { CODEC_RETRY_MS = 30 * 1000 };
 
 struct encoder;
 
@@ -22,6 +24,10 @@ void codec_destroy(struct codec *codec); /* Accepts NULL. */
 
 /* Replaces the content of `json`. The data must have a prefix. An id that does not exist is bad content. */
 int codec_decode(struct codec *codec, const void *data, size_t size, struct bytes *json, struct error *error);
+/* Works likewise, but leaves `json` unchanged for a JSON Schema. Sets `is_unknown` if the id does not exist.
+ */
+int codec_decode_binary(struct codec *codec, const void *data, size_t size, struct bytes *json,
+                        bool *is_unknown, struct error *error);
 
 /* Reads the schema SUBJECT or SUBJECT:VERSION. `type` names a Protobuf message; NULL selects the first one.
  * The encoder keeps this version, and needs neither the codec nor the registry afterwards. */

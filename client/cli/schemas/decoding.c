@@ -2,10 +2,7 @@
 
 #include <inttypes.h>
 
-enum {
-    WARNINGS_MAX = 10,
-    RETRY_MS = 30 * 1000, /* Binary data can look like a prefix, and must not cost a request per message. */
-};
+enum { WARNINGS_MAX = 10 };
 
 struct place {
     const char *name; /* The topic or queue. It is empty for a reply. */
@@ -17,7 +14,7 @@ void decoding_init(struct decoding *d, struct decoding_options options, const st
 {
     *d = (struct decoding){0};
     if (!options.is_raw && (options.decodes || (!target->json && cli_is_terminal(stdout))))
-        d->codec = codec_create(client, (int)target->timeout_ms, RETRY_MS);
+        d->codec = codec_create(client, (int)target->timeout_ms, CODEC_RETRY_MS);
 }
 
 void decoding_close(struct decoding *d)

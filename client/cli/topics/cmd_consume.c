@@ -1,5 +1,6 @@
 /* The command `flotilla consume`, which prints records as lines of text or JSON. */
 #include "client/cli/schemas/decoding.h"
+#include "client/cli/schemas/filtering.h"
 #include "client/cli/topics/assignment.h"
 #include "client/cli/topics/last_records.h"
 #include "client/cli/topics/paced_output.h"
@@ -45,6 +46,7 @@ struct consume {
     const char *group;         /* Consumer group, or NULL. */
     struct selector *selector; /* The compiled --filter, or NULL. */
     const char *search;        /* The value of --search, or NULL. */
+    struct filtering filtering;
     struct text_pattern text;
     struct decoding search_decoding;
     int64_t partition;
@@ -112,7 +114,7 @@ static int find_partitions(struct consume *c, const char *topic)
 
 static bool reached_count(const struct consume *c)
 {
-    return c->count > 0 && c->printed >= c->count;
+    return (c->count > 0 && c->printed >= c->count) || c->filtering.failure.code != 0;
 }
 
 /* The search always decodes, whatever is printed. */
@@ -123,8 +125,7 @@ static bool is_in_decoded(struct consume *c, const struct flotilla_record *store
            (r.value != stored->value && text_pattern_is_in(&c->text, r.value, r.value_size));
 }
 
-/* Evaluates --search and --filter. The decoding that a terminal gets by default must not change the
- * selection, so only --decode makes the filter see the decoded record. */
+/* Evaluates --search and --filter. */
 static bool is_selected(void *data, const struct flotilla_record *stored)
 {
     struct consume *c = data;
@@ -142,10 +143,7 @@ static bool is_selected(void *data, const struct flotilla_record *stored)
     bool matches =
         c->search == NULL || text_pattern_is_in_record(&c->text, &record) || is_in_decoded(c, stored);
     if (matches && c->selector != NULL) {
-        r = c->decoding_options.decodes ? decoding_record(&c->decoding, stored) : r;
-        record = (struct record){r.offset,     r.timestamp_ms, r.key,          r.key_size, r.value,
-                                 r.value_size, headers,        r.header_count, 0};
-        matches = selector_matches(c->selector, &record);
+        matches = filtering_matches(&c->filtering, c->selector, r.topic, r.partition, &record);
     }
     free(headers);
     return matches;
@@ -247,7 +245,7 @@ static bool take_record(struct consume *c, struct flotilla_consumer *consumer, s
 {
     commit_periodically(c, consumer);
     if (!is_selected(c, record)) {
-        return c->output_errno == 0;
+        return c->output_errno == 0 && c->filtering.failure.code == 0;
     }
     if (c->group == NULL) {
         print_record(c, stdout, record);
@@ -564,6 +562,7 @@ static int consume(struct consume *c, struct flotilla_options *options)
         return CLI_USAGE;
     }
     decoding_init(&c->decoding, c->decoding_options, c->target, c->client);
+    filtering_init(&c->filtering, c->target, c->client);
     decoding_init(&c->search_decoding,
                   (struct decoding_options){.decodes = true, .is_raw = c->search == NULL}, c->target,
                   c->client);
@@ -592,6 +591,10 @@ static int consume(struct consume *c, struct flotilla_options *options)
             status = c->output_errno != 0 ? output_failed(c) : status;
         }
     }
+    if (status == CLI_OK && c->filtering.failure.code != 0) {
+        status = cli_failed(c->command, c->target, c->filtering.failure.code, c->filtering.failure.message);
+    }
+    filtering_close(&c->filtering);
     decoding_close(&c->decoding);
     decoding_close(&c->search_decoding);
     assignment_close(&c->assignment);

@@ -10,7 +10,8 @@ import { component, html, onRemove, redraw, watch } from '../core/view.js';
 
 const SUMMARY_REQUESTS_MAX = 100;
 const GROUPS_SHOWN = 20;
-const REASONS = { rejected: 'Rejected', delivery_limit: 'Too many attempts', expired: 'Expired', maxlen: 'Queue was full' };
+const REASONS = { rejected: 'Rejected', delivery_limit: 'Too many attempts', expired: 'Expired', maxlen: 'Queue was full',
+  undecodable: 'Filter could not decode' };
 const FOLLOW_MS = 200;
 
 const isActive = task => ['running', 'canceling'].includes(task.state);

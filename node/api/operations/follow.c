@@ -88,7 +88,8 @@ static void on_fetched(struct api_call *call, json_t *records)
                                   json_pack("{sI sI sO}", "partition", (json_int_t)p->id.index, "next_offset",
                                             (json_int_t)next_offset, "records", json_array_get(records, i)));
     }
-    api_respond(call, json_pack("{sO ss*}", "rows", rows, "warning", r->warning));
+    api_respond(call,
+                json_pack("{sO ss*}", "rows", rows, "warning", r->warning[0] != '\0' ? r->warning : NULL));
 }
 
 static void fetch_on_leader(struct api_call *call, const struct topic_meta *topic, const struct position *p)

@@ -192,22 +192,22 @@ static bool is_full(const struct record_fetch *r)
     return r->room == 0 || r->bytes >= READ_BYTES || r->cost >= SELECTION_COST_MAX || r->job.needs_more;
 }
 
-static bool is_selected(struct record_fetch *r, const struct record *record)
+static bool is_selected(struct record_fetch *r, uint32_t partition, const struct record *record)
 {
     if (!r->selects)
         return true;
     struct record_sizes sizes = record_sizes_of(record);
-    uint64_t cost = selector_cost(r->selector, sizes);
+    uint64_t cost = record_search_cost(r->search, record);
     r->cost += cost + TEXT_PATTERN_BYTE_COST * (1 + sizes.body_bytes + sizes.other_bytes + sizes.headers);
     if (decode_job_exceeded(&r->job, cost > SELECTION_COST_MAX ? ERR_TOO_LARGE : 0))
         return false;
     bool has_key = r->key == NULL || (record->key != NULL && record->key_size == strlen(r->key) &&
                                       memcmp(record->key, r->key, record->key_size) == 0);
-    return has_key && selector_matches(r->selector, record) && text_search_matches(r->text, record, &r->cost);
+    return has_key && record_search_matches(r->search, partition, record, &r->cost);
 }
 
-static int add_batch(struct record_fetch *r, const unsigned char *data, size_t size, json_t *records,
-                     int64_t *next_offset)
+static int add_batch(struct record_fetch *r, uint32_t partition, const unsigned char *data, size_t size,
+                     json_t *records, int64_t *next_offset)
 {
     struct batch_reader reader;
     struct record record;
@@ -215,7 +215,7 @@ static int add_batch(struct record_fetch *r, const unsigned char *data, size_t s
     if (r->job.max_bytes < BATCH_BYTES_MAX)
         (void)decode_job_exceeded(&r->job, rv);
     while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0) {
-        if (record.offset >= *next_offset && is_selected(r, &record)) {
+        if (record.offset >= *next_offset && is_selected(r, partition, &record)) {
             json_array_append_new(records, value_of_record(&record));
             r->room--;
             r->bytes += value_record_bytes(&record);
@@ -229,7 +229,8 @@ static int add_batch(struct record_fetch *r, const unsigned char *data, size_t s
 }
 
 /* A chunk consists of complete batches. */
-static int add_chunk(struct record_fetch *r, struct slice chunk, json_t *records, int64_t *next_offset)
+static int add_chunk(struct record_fetch *r, uint32_t partition, struct slice chunk, json_t *records,
+                     int64_t *next_offset)
 {
     struct batch_header header;
     int rv = 0;
@@ -237,7 +238,7 @@ static int add_chunk(struct record_fetch *r, struct slice chunk, json_t *records
         rv = batch_header_decode(chunk.data + at, chunk.size - at, chunk.size - at, &header);
         if (rv != 0)
             return rv;
-        rv = add_batch(r, chunk.data + at, header.size, records, next_offset);
+        rv = add_batch(r, partition, chunk.data + at, header.size, records, next_offset);
     }
     return rv;
 }
@@ -250,8 +251,8 @@ static json_t *convert_partition(struct record_fetch *r, struct fetch_partition 
     int64_t next_offset = p->offset;
     int rv = 0;
     for (size_t size = 0; size < p->size_bytes; size += (*chunk)++->size)
-        rv = rv != 0 ? rv : add_chunk(r, **chunk, records, &next_offset);
-    if (r->job.needs_more || text_search_lacks_schemas(r->text))
+        rv = rv != 0 ? rv : add_chunk(r, p->id.index, **chunk, records, &next_offset);
+    if (r->job.needs_more || record_search_lacks_schemas(r->search))
         return records;
     if (rv != 0 || is_full(r))
         p->next_offset = next_offset;
@@ -273,9 +274,8 @@ static void on_converted(void *data)
     struct record_fetch *r = data;
     for (unsigned i = 0; i < r->fetch.chunk_count; i++)
         slice_unref(&r->chunks[i]);
-    r->warning = text_search_warning(r->text);
-    text_search_destroy(r->text);
-    selector_destroy(r->selector);
+    strcpy(r->warning, record_search_warning(r->search));
+    record_search_destroy(r->search);
     r->done(r->fetch.data, r->records);
 }
 
@@ -284,9 +284,9 @@ static void decompress(struct decode_job *job)
     struct record_fetch *r = container_of(job, struct record_fetch, job);
     const size_t room = r->room, bytes = r->bytes;
     r->cost = 0;
-    if (text_search_begin(r->text, job))
+    if (record_search_begin(r->search, job))
         convert_partitions(r);
-    if (job->needs_more || text_search_lacks_schemas(r->text)) {
+    if (job->needs_more || record_search_lacks_schemas(r->search)) {
         json_array_clear(r->records);
         r->room = room;
         r->bytes = bytes;
@@ -297,18 +297,18 @@ static void on_decompressed(struct decode_job *job)
 {
     struct record_fetch *r = container_of(job, struct record_fetch, job);
     const struct api_call *call = r->fetch.data;
-    if (text_search_look_up(r->text, call->session))
-        decode_job_continue(job, decompress, on_decompressed);
-    else
+    if (!record_search_repeat(r->search, call->session, job, decompress, on_decompressed))
         on_converted(r);
 }
 
 static void prepare_selection(const struct api_call *call, struct record_fetch *r)
 {
-    int status = selector_compile(api_string(call, "filter", ""), &r->selector, NULL);
+    const char *name = api_string(call, "topic", "");
+    const struct topic_meta *topic = view_visible_topic(call->session, name, strlen(name));
+    int status = record_search_create(&r->search, call->session, topic, api_string(call, "filter", ""),
+                                      api_string(call, "search", NULL));
     ASSERT(status == 0);
     r->key = api_string(call, "key", NULL);
-    r->text = text_search_create(api_string(call, "search", NULL));
 }
 
 static bool has_compressed_batch(struct slice chunk)

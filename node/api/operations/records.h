@@ -4,6 +4,7 @@
 
 #include "node/api/values.h"
 #include "node/env/decode_pool.h"
+#include "node/selector/content.h"
 #include "node/service/data/fetch.h"
 
 /* The caller sets `partitions`, `partition_count`, `max_bytes` and `max_wait_ms` of `fetch`, and the next two
@@ -17,12 +18,11 @@ struct record_fetch {
     /* If true, only the records that match the call's arguments "key", "filter" and "search" are returned.
      * The filter must be valid. */
     bool selects;
-    const char *warning; /* A result; see text_search_warning. */
-    size_t bytes;        /* The remaining fields are private. */
+    char warning[CONTENT_TEXT_SIZE]; /* A result; see record_search_warning. */
+    size_t bytes;                    /* The remaining fields are private. */
     struct fetch_limits limits;
     const char *key;
-    struct selector *selector;
-    struct text_search *text;
+    struct record_search *search;
     uint64_t cost; /* The nanoseconds that the selection has taken. */
     struct slice *chunks;
     json_t *records;

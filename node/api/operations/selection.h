@@ -15,7 +15,7 @@ extern const struct field message_position_fields[];
         STRING_IN("message_id", OPTIONAL, 1, SELECTOR_TEXT_MAX, "Selects the messages with this id.")
 #define LISTED_FIELD                                                                                         \
     OBJECT("messages", OPTIONAL | LIST, message_position_fields, "Selects only these messages.")
-#define DEATH_REASON_NAMES "rejected, delivery_limit, expired or maxlen"
+#define DEATH_REASON_NAMES "rejected, delivery_limit, expired, maxlen or undecodable"
 
 /* Combines "filter", "reason" and "message_id". Returns a selector that lives as long as the call, and which
  * is empty without conditions. If an argument is invalid, it fails the call and returns NULL. */

@@ -45,7 +45,7 @@ static const struct field queue_fields[] = {
 
 static const struct field death_fields[] = {
     STRING("queue", REQUIRED, "The queue that dead-lettered the message."),
-    STRING("reason", REQUIRED, "rejected, delivery_limit, expired or maxlen."),
+    STRING("reason", REQUIRED, "rejected, delivery_limit, expired, maxlen or undecodable."),
     INTEGER("count", REQUIRED, "The number of times that this has happened."),
     INTEGER("time_ms", REQUIRED, "The first of these times."),
     NAMED("TracedDeath"),

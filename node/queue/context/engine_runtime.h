@@ -18,6 +18,7 @@ enum { HOLDER_GRACE_MS = 5000 };
 enum { FENCE_MS = 3000 };
 
 struct record_budget;
+struct schema_compiler;
 struct stored_event;
 struct subscription;
 
@@ -45,6 +46,7 @@ struct queue_engine_runtime {
     void *data;
     struct logger *logger;
     struct record_budget *records;
+    struct schema_compiler *compiler;
     struct queue_transit *transit;
     uint64_t *ranges; /* The sum of queue_table_ranges over the committed tables. The engines update it. */
     uint64_t *duplicates; /* The engines add those that they drop. May be NULL. */
@@ -56,6 +58,14 @@ struct queue_engine_runtime {
     const struct metadata *(*metadata)(void *data);
     bool (*may_route)(void *data);         /* Works like cluster_may_route. */
     enum cluster_role (*role)(void *data); /* Works like cluster_role. */
+    /* Returns true once a cluster_catch_up has succeeded that began after the first call with this ticket,
+     * which the caller zeroes. It starts one if necessary, and the caller polls. */
+    bool (*has_caught_up)(void *data, uint64_t *ticket);
+    /* Returns true if a filter of this author, which may be NULL, may decode with a stored schema. */
+    bool (*may_read_schema)(void *data, const Flotilla__Author *author, int32_t id);
+    /* Reports that a filter cannot decide about a record. May be NULL. */
+    void (*undecodable)(void *data, const struct queue_log *log, uint64_t queue_id, int64_t offset,
+                        const char *cause);
     /* Works like cluster_served_time. */
     struct served_time (*served_time)(void *data);
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's logs. */

@@ -46,7 +46,7 @@ const char *message_failure_name(uint32_t cause)
 
 const char *message_departure_reason(uint32_t cause)
 {
-    return cause != 0 && cause <= DEATH_DELIVERY_LIMIT ? death_reason_name((enum death_reason)cause) : NULL;
+    return cause != 0 && cause <= DEATH_REASON_MAX ? death_reason_name((enum death_reason)cause) : NULL;
 }
 
 const char *message_end_rule(uint32_t cause)

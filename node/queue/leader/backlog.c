@@ -11,6 +11,7 @@
 #include "node/queue/leader/search.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/undecodable.h"
 #include "node/queue/leader/unreadable.h"
 #include "node/selector/selector.h"
 
@@ -18,7 +19,7 @@ enum {
     INDEX_SKIP_INTERVAL = 32 /* Records of other levels after which a cursor consults the index again. */
 };
 
-enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, EARLY, READY };
+enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, UNDECODABLE, EARLY, READY };
 
 /* The records that a cursor has passed, and that are not in the plan yet. The other cursors at the same
  * offset move along until they meet a record of their own, so idle levels read nothing and share operations.
@@ -65,14 +66,23 @@ static enum record_kind classify(struct served_queue *q, unsigned level, const s
     int64_t offset = record->run.first_offset;
     if (served_queue_level(q, record->facts.priority) != level)
         return OTHER_LEVEL;
-    if (!served_queue_matches(q, record))
+    const struct selector_verdict verdict = filter_verdict(q->filter, q->leader, record);
+    const bool is_undecodable = verdict.problem.fault != CONTENT_READABLE &&
+                                !env_sabotaged(q->leader->log->env, SABOTAGE_UNDECODABLE_SKIPPED);
+    /* A scan or a redrive may have taken it up under another verdict. */
+    if (!verdict.matches && !is_undecodable &&
+        !(filter_reads_content(q->filter) && range_set_at(&q->state->skipped, offset) != NULL))
+        return EXCLUDED;
+    if (is_undecodable && record->is_reopened && range_set_at(&q->state->skipped, offset) == NULL)
         return EXCLUDED;
     /* Within a span, only the timer or the sweep may take up a delayed record. */
     const bool ignores_delay = timer_is_bypassed(q) && q->state->span_count == 0;
     if (!ignores_delay && timer_defers(q, offset, &record->facts))
-        return stays_in_place(q, record) ? READY : DEFERRED;
+        return verdict.matches && stays_in_place(q, record) ? READY : DEFERRED;
     if (q->state->skipped.count > 0 && range_set_at(&q->state->skipped, offset) != NULL)
         return SKIPPED;
+    if (is_undecodable)
+        return UNDECODABLE;
     return timer_due_ms(q, &record->facts) > q->leader->now_ms && !ignores_delay ? EARLY : READY;
 }
 
@@ -90,10 +100,11 @@ bool backlog_contains(struct served_queue *q, const struct cached_record *record
 }
 
 /* A trace asks for many records and queues in one loop iteration, and cannot wait. */
-static bool can_evaluate_now(struct env *env, uint64_t cost)
+static uint64_t cost_left_for_trace(struct env *env)
 {
     enum { NEGLIGIBLE_COST = 2000, ITERATION_NS_MAX = 40 * 1000 * 1000 };
-    return cost <= NEGLIGIBLE_COST || env_clock_ns(env) - env_now_ns(env) + cost <= ITERATION_NS_MAX;
+    return ITERATION_NS_MAX -
+           min_u64(env_clock_ns(env) - env_now_ns(env), ITERATION_NS_MAX - NEGLIGIBLE_COST);
 }
 
 static struct message_fate find_fate(const struct served_queue *q, const struct record *record,
@@ -108,11 +119,11 @@ static struct message_fate find_fate(const struct served_queue *q, const struct 
                                      open->failures,
                                      open->state == MESSAGE_DELAYED ? open->time_ms : 0,
                                      .relocated_by = open->relocated_by};
-    const struct selector *selector = filter_selector(q->filter);
-    if (selector != NULL && !can_evaluate_now(log->env, selector_cost(selector, record_sizes_of(record))))
+    const struct selector_verdict verdict =
+        filter_verdict_now(q->filter, record, cost_left_for_trace(log->env));
+    if (verdict.problem.fault == CONTENT_PENDING)
         return (struct message_fate){.kind = MESSAGE_FATE_TOO_COSTLY};
-    if (!filter_admits_subject(q->filter, record) ||
-        (selector != NULL && !selector_matches(selector, record)))
+    if (!verdict.matches && verdict.problem.fault == CONTENT_READABLE)
         return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
     if (!log->is_private && record->offset < q->state->floor) {
         const uint64_t *totals = q->state->totals;
@@ -322,15 +333,16 @@ static void pass_hole(struct served_queue *q, struct passage *p, int64_t end)
     p->offset = end;
 }
 
-/* Moves the cursor to the next ready record of its level. Returns false if it has not reached one. */
-static bool move_cursor(struct served_queue *q, unsigned level, struct cached_record *record)
+/* Moves the cursor to the next record of its level that is READY or UNDECODABLE, and returns its kind.
+ * Returns another kind if it has not reached one. */
+static enum record_kind pass_records(struct served_queue *q, unsigned level, struct cached_record *record)
 {
     struct passage p = {.level = level, .offset = q->state->next[level]};
     if (p.offset >= served_queue_end(q))
-        return false;
+        return EXCLUDED;
     for (unsigned other = 0; other < q->state->levels; other++)
         p.moving[other / 64] |= (uint64_t)(q->state->next[other] == p.offset) << other % 64;
-    bool is_found = false;
+    enum record_kind kind = EXCLUDED;
     for (unsigned visited = 0; p.offset < served_queue_end(q); visited++) {
         if (visited % INDEX_SKIP_INTERVAL == 0 &&
             (p.offset = skip_other_levels(q, &p)) >= served_queue_end(q))
@@ -359,14 +371,28 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
         if (result != READ_DONE)
             break;
         leave_behind(q, &p, served_queue_level(q, record->facts.priority));
-        enum record_kind kind = classify(q, level, record);
-        is_found = kind == READY;
-        if (is_found || !pass(q, &p, kind, &record->facts))
+        kind = classify(q, level, record);
+        if (kind == READY || kind == UNDECODABLE || !pass(q, &p, kind, &record->facts))
             break;
     }
     if (p.offset > q->state->next[level])
         end_passage(q, &p);
-    return is_found;
+    return kind;
+}
+
+/* Moves the cursor to the next ready record of its level. Returns false if it has not reached one. */
+static bool move_cursor(struct served_queue *q, unsigned level, struct cached_record *record)
+{
+    enum record_kind kind;
+    while ((kind = pass_records(q, level, record)) == UNDECODABLE && cursor_capacity(q) > 0) {
+        const int64_t offset = q->state->next[level];
+        const struct selector_verdict verdict = filter_verdict(q->filter, q->leader, record);
+        struct run run = {.range = served_queue_new_range(q, offset, &record->facts), .record = *record};
+        run.range.end = offset;
+        backlog_bury_run(q, &run, &verdict.problem);
+        plan_checkpoint(&q->leader->plan);
+    }
+    return kind == READY;
 }
 
 uint64_t backlog_unskip_missing(struct served_queue *q, int64_t first, int64_t end)
@@ -842,6 +868,13 @@ void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uin
 bool backlog_is_blocked(const struct served_queue *q, const struct range *r)
 {
     return awaits_cursor(q, r) || range_set_blocks_key(&q->state->open, r->key_hash, r->first);
+}
+
+void backlog_bury_run(struct served_queue *q, struct run *run, const struct content_problem *problem)
+{
+    run_add(q, run);
+    run_take(q, run);
+    undecodable_bury(q, &run->range, problem);
 }
 
 void backlog_expire_run(struct served_queue *q, struct run *run)

@@ -5,6 +5,7 @@
 #define QUEUE_LEADER_BACKLOG_H
 
 #include "node/queue/leader/served_queue.h"
+#include "node/selector/content.h"
 #include <limits.h>
 
 /* Consecutive ready messages with the same state, which the caller collects and then takes:
@@ -66,6 +67,8 @@ void backlog_open_until(struct served_queue *q, unsigned level, int64_t end, uin
 int64_t backlog_skip_other_levels(struct served_queue *q, unsigned level, int64_t offset);
 /* Returns true if the ready range must wait for an earlier message of its key, under order by key. */
 bool backlog_is_blocked(const struct served_queue *q, const struct range *r);
+/* Dead-letters the record of the run, which a filter cannot decode (undecodable.h). */
+void backlog_bury_run(struct served_queue *q, struct run *run, const struct content_problem *problem);
 /* Dead-letters the run, whose record is stale. */
 void backlog_expire_run(struct served_queue *q, struct run *run);
 

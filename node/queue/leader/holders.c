@@ -544,8 +544,8 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     struct error error;
     struct search *search = NULL;
     int status = check_attach(q, h, attach, &reason);
-    if (status == 0 &&
-        (status = search_acquire(q, attach->selector, attach->selector_syntax, &search, &error)) != 0)
+    if (status == 0 && (status = search_acquire(q, attach->selector, attach->selector_syntax,
+                                                attach->filter_user, &search, &error)) != 0)
         reason = error_describe(&error);
     if (status != 0) {
         respond(q, from, status, reason);

@@ -117,7 +117,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
         status = error_set_code(&error, ERR_OVERLOADED);
         limit_format(l->log->env, LIMIT_QUEUE_REQUESTS, error.message, sizeof error.message);
     } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN) {
-        status = scan_create(frame->scan, &scan, &error);
+        status = scan_create(q, frame->scan, &scan, &error);
     } else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE) {
         status = note_use(q, frame->describe);
     }

@@ -45,7 +45,7 @@ static void note_done(struct leader *l, const struct queue_state *s, int64_t fir
 static void note_dead(struct leader *l, const struct queue_state *s, int64_t first, int64_t end,
                       unsigned reason)
 {
-    if (reason == DEATH_REJECTED)
+    if (reason == DEATH_REJECTED || reason == DEATH_UNDECODABLE)
         note_done(l, s, first, end);
     if (reason != DEATH_DELIVERY_LIMIT || l->log->ops->skip_removed(l->log, first) >= end)
         return;

@@ -6,6 +6,7 @@
 #include "node/queue/leader/relocation.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/undecodable.h"
 #include "proto/queue/edit.h"
 #include "proto/queue/position.h"
 #include "proto/util/memory.h"
@@ -42,7 +43,8 @@ static bool has_valid_edit(const Flotilla__QueueScan *request)
     return is_valid;
 }
 
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, struct error *error)
+int scan_create(struct served_queue *q, const Flotilla__QueueScan *request, struct leader_scan **scan,
+                struct error *error)
 {
     bool is_redrive = request->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
     if ((unsigned)request->action > FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || request->from_offset < 0 ||
@@ -55,6 +57,8 @@ int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, s
     int status = filter_create(SELECTOR_FILTER, request->selector, &filter, error);
     if (status != 0)
         return status;
+    static const Flotilla__FilterUser anonymous = FLOTILLA__FILTER_USER__INIT;
+    filter_bind(filter, q->leader, q->id, request->filter_user != NULL ? request->filter_user : &anonymous);
     size_t name_size = strlen(request->dead_queue) + 1;
     struct leader_scan *s = *scan = memory_alloc(sizeof(*s) + name_size);
     s->action = request->action;
@@ -92,8 +96,9 @@ void scan_destroy(struct leader_scan *scan)
     free(scan);
 }
 
+/* Writes `warning` for the first record that it cannot decode. */
 static bool is_selected(struct served_queue *q, const struct leader_scan *scan,
-                        const struct cached_record *cached)
+                        const struct cached_record *cached, char *warning)
 {
     size_t name_size = strlen(scan->dead_queue);
     if (name_size > 0) {
@@ -103,7 +108,15 @@ static bool is_selected(struct served_queue *q, const struct leader_scan *scan,
         if (h == NULL || h->value_size != name_size || memcmp(h->value, scan->dead_queue, name_size) != 0)
             return false;
     }
-    return filter_matches(scan->filter, q->leader, cached);
+    const struct selector_verdict verdict = filter_verdict(scan->filter, q->leader, cached);
+    if (verdict.problem.fault == CONTENT_READABLE)
+        return verdict.matches;
+    const int64_t offset = cached->run.first_offset;
+    undecodable_report(q, offset, &verdict.problem);
+    if (warning[0] == '\0')
+        content_warn(&verdict.problem, q->leader->log->partition,
+                     offset + (q->is_inbox ? INBOX_FIRST_OFFSET : 0), warning);
+    return false;
 }
 
 int64_t scan_next_unsettled(const struct served_queue *q, int64_t offset)
@@ -133,13 +146,13 @@ static int64_t next_offset(const struct served_queue *q, const struct leader_sca
 
 /* Lists a record that is neither open nor in the backlog, if it was a message of the queue. */
 static void visit_settled(struct served_queue *q, const struct leader_scan *scan,
-                          const struct cached_record *cached, struct output *o)
+                          const struct cached_record *cached, struct output *o, char *warning)
 {
     struct record record;
     record_cache_decode(q->leader->records, cached, &record);
     bool is_copy = q->leader->log->is_private && message_header(&record, HEADER_RELOCATED) != NULL;
     if (is_copy || cached->run.first_offset < q->state->floor || !served_queue_matches(q, cached) ||
-        !is_selected(q, scan, cached))
+        !is_selected(q, scan, cached, warning))
         return;
     output_add_record(o, cached, &(struct range){0});
     o->result.count++;
@@ -235,14 +248,14 @@ static bool repeats_edit(const struct leader_scan *scan, const struct range *mov
 
 /* Returns 0, or the error of check_redrive or remove_message. */
 static int visit(struct served_queue *q, const struct leader_scan *scan, const struct cached_record *record,
-                 struct output *result)
+                 struct output *result, char *warning)
 {
     int64_t offset = record->run.first_offset;
     const struct range *open = range_set_at(&q->state->open, offset);
     bool is_unsettled = open != NULL || backlog_contains(q, record);
     if (!is_unsettled && scan->includes_settled)
-        visit_settled(q, scan, record, result);
-    if (!is_unsettled || !is_selected(q, scan, record))
+        visit_settled(q, scan, record, result, warning);
+    if (!is_unsettled || !is_selected(q, scan, record, warning))
         return 0;
     struct range message = open != NULL ? *open : served_queue_new_range(q, offset, &record->facts);
     message.first = offset;
@@ -312,13 +325,14 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
         o->result.skipped_before = scan->from_offset - skip.first;
     int64_t first = next_offset(q, scan, scan->from_offset, end, o), offset = first;
     size_t examined_bytes = 0;
+    char warning[CONTENT_TEXT_SIZE] = "";
     int status = 0;
     while (offset < end && o->result.count < scan->max_messages && !output_is_full(o) &&
            examined_bytes < STEP_BYTES) {
         struct cached_record record;
         enum read_result result = served_queue_examine(q, offset, scan->filter, &record);
         if (result != READ_UNPARSABLE && result != READ_HOLE) {
-            if (result != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
+            if (result != READ_DONE || (status = visit(q, scan, &record, o, warning)) != 0)
                 break;
             examined_bytes += record.encoded.size;
         }
@@ -340,6 +354,8 @@ struct output *scan_step(struct served_queue *q, const struct leader_scan *scan,
         }
         o->result.error = status;
     }
+    if (o->result.error == 0 && warning[0] != '\0')
+        o->message = memory_strdup(warning);
     if (offset < end && !scan->includes_settled) /* A tail has no end, so it reaches the copies. */
         relocation_note_scan(q, !scan_only_reads(scan) && o->result.count > 0);
     o->result.oldest_offset = min_i64(scan_next_unsettled(q, 0), stable_end);

@@ -9,7 +9,8 @@
 struct leader_scan;
 
 /* Returns 0, ERR_INVALID_ARGUMENT or ERR_INVALID_SELECTOR. */
-int scan_create(const Flotilla__QueueScan *request, struct leader_scan **scan, struct error *error);
+int scan_create(struct served_queue *q, const Flotilla__QueueScan *request, struct leader_scan **scan,
+                struct error *error);
 bool scan_only_reads(const struct leader_scan *scan);
 /* Returns the offset from which the scan reads settled messages too, or INT64_MAX. */
 int64_t scan_settled_offset(const struct leader_scan *scan);

@@ -18,9 +18,11 @@
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/retention.h"
 #include "node/queue/leader/timer.h"
+#include "node/queue/leader/undecodable.h"
 #include "node/selector/selector.h"
 #include "proto/util/memory.h"
 #include "proto/util/units.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -73,11 +75,13 @@ struct search {
 
     enum selector_syntax syntax;
     char *text;
+    char *user; /* Its name and roles if the selector reads content, so that rights apply. Otherwise "". */
 };
 
 struct searches {
     struct search plain;
     struct sorted_set selective; /* By their selectors. */
+    size_t content_searches;     /* Those of them that read content. */
     struct list started;
     struct correlations correlations;
     uint64_t parked;
@@ -190,6 +194,7 @@ static void destroy_search(void *item)
     struct search *s = item;
     filter_destroy(s->filter);
     free(s->text);
+    free(s->user);
     free(s);
 }
 
@@ -206,25 +211,36 @@ static int compare_selector(const void *key, const void *item)
     const struct search *a = key, *b = item;
     if (a->syntax != b->syntax)
         return a->syntax < b->syntax ? -1 : 1;
-    return strcmp(a->text, b->text);
+    const int order = strcmp(a->text, b->text);
+    return order != 0 ? order : strcmp(a->user, b->user);
 }
 
 int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
-                   struct search **search, struct error *error)
+                   const Flotilla__FilterUser *user, struct search **search, struct error *error)
 {
+    static const Flotilla__FilterUser anonymous = FLOTILLA__FILTER_USER__INIT;
     struct searches *all = q->searches;
-    struct search new = {.syntax = syntax, .text = (char *)selector};
-    struct search *s = selector == NULL || *selector == '\0'
-                           ? &all->plain
-                           : sorted_set_find(&all->selective, &new, compare_selector);
-    if (s == NULL) {
-        int status = filter_create(syntax, selector, &new.filter, error);
-        if (status != 0)
-            return status;
+    char identity[1024] = "";
+    struct search new = {.syntax = syntax, .text = (char *)selector, .user = identity};
+    int status = filter_create(syntax, selector, &new.filter, error);
+    if (status != 0)
+        return status;
+    user = user != NULL ? user : &anonymous;
+    if (filter_reads_content(new.filter))
+        snprintf(identity, sizeof identity, "%d %zu %s %s", user->is_internal, strlen(user->name), user->name,
+                 user->roles);
+    struct search *s =
+        new.filter == NULL ? &all->plain : sorted_set_find(&all->selective, &new, compare_selector);
+    if (s != NULL) {
+        filter_destroy(new.filter);
+    } else {
+        filter_bind(new.filter, q->leader, q->id, user);
         filter_set_origin(new.filter, &(struct shown_position){q->id, q->leader->log->partition,
                                                                q->is_inbox ? INBOX_FIRST_OFFSET : 0});
         s = memory_dup(&new, sizeof(new));
         s->text = memory_strdup(selector);
+        s->user = memory_strdup(identity);
+        all->content_searches += filter_reads_content(s->filter);
         struct message_facts facts;
         message_facts_of(
             &(struct record){.key = (const unsigned char *)selector, .key_size = strlen(selector)}, &facts);
@@ -240,6 +256,15 @@ int search_acquire(struct served_queue *q, const char *selector, enum selector_s
     return 0;
 }
 
+bool searches_take_changes(struct served_queue *q)
+{
+    const struct searches *all = q->searches;
+    bool has_changed = false;
+    for (size_t i = 0; all->content_searches > 0 && i < all->selective.count; i++)
+        has_changed |= filter_take_change(((struct search *)all->selective.items[i])->filter);
+    return has_changed;
+}
+
 void search_release(struct served_queue *q, struct holder *h)
 {
     struct search *s = h->search;
@@ -247,6 +272,7 @@ void search_release(struct served_queue *q, struct holder *h)
     if (s == NULL || --s->references > 0)
         return;
     stop(q, s);
+    q->searches->content_searches -= filter_reads_content(s->filter);
     if (s->filter != NULL)
         destroy_search(sorted_set_remove(&q->searches->selective, s, compare_selector));
 }
@@ -542,8 +568,19 @@ static void open_passed(struct served_queue *q, struct lane *lane, unsigned leve
     q->searches->is_opening = false;
 }
 
-/* Decides about a matching message that is ready. `open` is its range, or NULL. */
-static enum verdict claim(struct quest *u, int64_t offset, const struct range *open)
+/* Returns true if a message that this search cannot decode becomes a dead letter. One consumer's filter must
+ * neither delete a message nor take it from a consumer that could have it. */
+static bool buries(const struct served_queue *q, const struct content_problem *problem)
+{
+    const struct searches *all = q->searches;
+    return problem->fault != CONTENT_DENIED && undecodable_is_kept(q) && all->plain.references == 0 &&
+           all->content_searches == all->selective.count;
+}
+
+/* Decides about a ready message that matches, or must be buried for `problem`. `open` is its range, or NULL.
+ */
+static enum verdict claim(struct quest *u, int64_t offset, const struct range *open,
+                          const struct content_problem *problem)
 {
     struct served_queue *q = u->q;
     struct lane *lane = lane_of(q, u->s, u->level);
@@ -555,7 +592,8 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
         return PASSED;
     }
     uint64_t key = affinity_key(q, record);
-    bool is_stale = backlog_is_stale(q, record);
+    const bool is_undecodable = problem->fault != CONTENT_READABLE;
+    bool is_stale = is_undecodable || backlog_is_stale(q, record);
     const struct range *earlier = key != 0 ? first_of_key(&lane->parked, key) : NULL;
     if (!is_stale && earlier != NULL && earlier->first < offset)
         return park(u, key, offset, NULL, NULL);
@@ -580,7 +618,10 @@ static enum verdict claim(struct quest *u, int64_t offset, const struct range *o
     backlog_start_run(q, open, u->run);
     if (!is_stale)
         return u->run->range.deliveries > 0 || retention_may_deliver(q, offset) ? FOUND : STOPPED;
-    backlog_expire_run(q, u->run);
+    if (is_undecodable)
+        backlog_bury_run(q, u->run, problem);
+    else
+        backlog_expire_run(q, u->run);
     plan_checkpoint(&q->leader->plan);
     return PASSED;
 }
@@ -635,11 +676,21 @@ static enum verdict examine(struct quest *u, int64_t offset, int64_t *end)
     if (open == NULL &&
         (served_queue_level(q, record->facts.priority) != u->level || !backlog_contains(q, record)))
         return PASSED;
-    if (!filter_matches(s->filter, q->leader, record) &&
+    /* The cursor or the timer buries what the queue's own filter cannot decode. */
+    if (open == NULL && filter_reads_content(q->filter) &&
+        !filter_verdict(q->filter, q->leader, record).matches)
+        return PASSED;
+    const struct selector_verdict verdict = filter_verdict(s->filter, q->leader, record);
+    if (verdict.problem.fault != CONTENT_READABLE && !buries(q, &verdict.problem)) {
+        undecodable_report(q, offset, &verdict.problem);
+        return PASSED;
+    }
+    if (!verdict.matches && verdict.problem.fault == CONTENT_READABLE &&
         !env_sabotaged(q->leader->log->env, SABOTAGE_CONSUMER_SELECTOR_IGNORED))
         return PASSED;
-    return open == NULL && timer_due_ms(q, &record->facts) > q->leader->now_ms ? await_due(q, record)
-                                                                               : claim(u, offset, open);
+    return open == NULL && timer_due_ms(q, &record->facts) > q->leader->now_ms
+               ? await_due(q, record)
+               : claim(u, offset, open, &verdict.problem);
 }
 
 /* ---- finding ---- */

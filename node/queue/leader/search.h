@@ -18,7 +18,9 @@ void searches_destroy(struct served_queue *q); /* Also frees the searches that a
 
 /* Returns 0 and a reference, or ERR_INVALID_SELECTOR. The selector may be NULL or empty. */
 int search_acquire(struct served_queue *q, const char *selector, enum selector_syntax syntax,
-                   struct search **search, struct error *error);
+                   const Flotilla__FilterUser *user, struct search **search, struct error *error);
+/* Works like filter_take_change for all their filters. */
+bool searches_take_changes(struct served_queue *q);
 /* Drops the holder's reference, if it has one. */
 void search_release(struct served_queue *q, struct holder *h);
 /* Returns a hash of the selector that is the same on every node, or 0 without one. */

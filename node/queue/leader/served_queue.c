@@ -29,6 +29,7 @@
 #include "node/queue/leader/timer.h"
 #include "node/queue/leader/timings.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/undecodable.h"
 #include "node/queue/leader/unreadable.h"
 #include "node/queue/leader/unused.h"
 #include "node/queue/log/time_search.h"
@@ -186,6 +187,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->state = state;
     q->inherited_dead_lettered = state->totals[TOTAL_DEAD_LETTERED];
     q->filter = filter;
+    filter_bind(filter, l, meta->id, NULL);
     recorder_start(q);
     q->is_inbox = l->log->is_private && meta->storage == QUEUE_ATTACHED;
     q->partitions = partitions > 0 ? partitions : 1;
@@ -333,6 +335,7 @@ static enum served_state plan_deliveries(struct served_queue *q, unsigned record
  * immediately is never subject to them. */
 void served_queue_plan(struct served_queue *q, unsigned records)
 {
+    undecodable_follow_metadata(q);
     limits_note_markers(q);
     periods_check_settings(q);
     prepared_release_orphans(q);
@@ -537,15 +540,18 @@ enum read_result served_queue_examine(struct served_queue *q, int64_t offset, st
         return result;
     if (timer_prepare(q, offset, &record->facts) &&
         filter_prepare(q->filter, q->leader, q->pace.owner, record, &cost) &&
-        filter_prepare(extra, q->leader, q->pace.owner, record, &cost))
-        return pay(q, record, cost);
+        filter_prepare(extra, q->leader, q->pace.owner, record, &cost) && pay(q, record, cost) == READ_DONE &&
+        filter_decide(q->filter, q->leader, q->pace.owner, record) &&
+        filter_decide(extra, q->leader, q->pace.owner, record))
+        return READ_DONE;
     q->is_waiting = true;
     return READ_LATER;
 }
 
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
 {
-    return filter_matches(q->filter, q->leader, record);
+    const struct selector_verdict verdict = filter_verdict(q->filter, q->leader, record);
+    return verdict.matches || verdict.problem.fault != CONTENT_READABLE;
 }
 
 /* The cursors depend on the levels, so the stored state decides, and not the present settings. */

@@ -128,6 +128,7 @@ struct served_queue {
     uint64_t inherited_dead_lettered;
     struct queue_settings settings; /* Without its strings, and with only its own `ttl` (periods.h). */
     struct filter *filter;          /* May be NULL. */
+    uint64_t filtered_version;      /* Private to undecodable.c. */
     uint64_t changed;               /* The metadata_queues_version in which the queue last changed. */
     int64_t created_ms;             /* The cluster's time at its creation. */
     uint32_t partitions;            /* The number of the queue's logs. */
@@ -309,7 +310,8 @@ enum read_result served_queue_examine(struct served_queue *q, int64_t offset, st
                                       struct cached_record *record);
 /* Frees `edits`. No record from served_queue_read may be in use. */
 void served_queue_release_edits(struct served_queue *q);
-/* Returns false if the filter excludes an examined record, which is never so in a private log. */
+/* Returns false if the filter excludes an examined record, which is never so in a private log. It does not
+ * exclude one that it cannot decode (undecodable.h). */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
 /* Returns a set of priority_bit that has all priorities of the level. */

@@ -1,10 +1,12 @@
 #include "node/queue/leader/timer.h"
 #include "node/env/sabotage.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/filter.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/ranks.h"
 #include "node/queue/leader/totals.h"
+#include "node/queue/leader/undecodable.h"
 #include "node/queue/leader/unreadable.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
@@ -93,9 +95,16 @@ static bool is_due(const struct served_queue *q, struct due_position position)
            env_sabotaged(q->leader->log->env, SABOTAGE_DELIVERED_EARLY);
 }
 
-static void open_due(struct served_queue *q, const struct due_entry *entry, const struct message_facts *facts)
+/* In a private log, which has no filter, the record may have only its facts. */
+static void open_due(struct served_queue *q, const struct due_entry *entry,
+                     const struct cached_record *record)
 {
-    struct range range = served_queue_new_range(q, entry->position.offset, facts);
+    struct range range = served_queue_new_range(q, entry->position.offset, &record->facts);
+    const struct selector_verdict verdict = filter_verdict(q->filter, q->leader, record);
+    if (verdict.problem.fault != CONTENT_READABLE) {
+        undecodable_bury(q, &range, &verdict.problem);
+        return;
+    }
     range.rank = entry->position.due_ms;
     PLAN(q, OPERATION_PUT, .range = range);
 }
@@ -116,19 +125,19 @@ static bool take_up_from_backlog(struct served_queue *q, const struct due_entry 
     enum read_result result = served_queue_examine(q, entry->position.offset, NULL, &record);
     if (result == READ_DONE && backlog_contains(q, &record)) {
         backlog_skip(q, entry->position.offset, &record.facts);
-        open_due(q, entry, &record.facts);
+        open_due(q, entry, &record);
     }
     return result != READ_LATER;
 }
 
 static void open_deferred(struct served_queue *q, const struct due_entry *entry,
-                          const struct message_facts *facts)
+                          const struct cached_record *record)
 {
     int64_t offset = entry->position.offset;
     if (range_set_at(&q->state->skipped, offset) != NULL)
         PLAN(q, OPERATION_UNSKIP, .unskip = {offset, offset + 1});
     else
-        open_due(q, entry, facts);
+        open_due(q, entry, record);
 }
 
 /* Takes up a due record, and counts it if a cursor has deferred it. Returns false if the step must wait. */
@@ -149,7 +158,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
             return true;
     }
     ++*count;
-    open_deferred(q, entry, &record.facts);
+    open_deferred(q, entry, &record);
     return true;
 }
 
@@ -293,7 +302,7 @@ static void sweep(struct served_queue *q)
             break;
         if (result == READ_DONE && timer_defers(q, offset, &record.facts) &&
             served_queue_matches(q, &record)) {
-            open_deferred(q, &(struct due_entry){.position.offset = offset}, &record.facts);
+            open_deferred(q, &(struct due_entry){.position.offset = offset}, &record);
             count++;
         }
         offset = result == READ_HOLE ? record.hole_end : offset + 1;

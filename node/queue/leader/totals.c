@@ -51,7 +51,8 @@ enum queue_rule totals_rule_of_death(enum death_reason reason)
     static const enum queue_rule rules[] = {[DEATH_REJECTED] = QUEUE_RULE_REJECTED,
                                             [DEATH_EXPIRED] = QUEUE_RULE_TTL,
                                             [DEATH_MAXLEN] = QUEUE_RULE_MAX_LENGTH,
-                                            [DEATH_DELIVERY_LIMIT] = QUEUE_RULE_MAX_ATTEMPTS};
+                                            [DEATH_DELIVERY_LIMIT] = QUEUE_RULE_MAX_ATTEMPTS,
+                                            [DEATH_UNDECODABLE] = QUEUE_RULE_REJECTED};
     return rules[reason];
 }
 

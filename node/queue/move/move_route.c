@@ -167,6 +167,7 @@ static void choose_for_redrive(struct mover *m, struct routed *r)
 bool queue_drops_dead(const struct queue_settings *s, enum death_reason reason)
 {
     bool is_kept = s->dead_letter_on == DEAD_LETTER_ON_ALL || reason == DEATH_DELIVERY_LIMIT ||
+                   reason == DEATH_UNDECODABLE ||
                    (s->dead_letter_on == DEAD_LETTER_ON_FAILED && reason == DEATH_REJECTED);
     return s->dead_letter == DEAD_LETTER_DROP || !is_kept;
 }

@@ -25,7 +25,7 @@ static const uint8_t argument_counts[OPERATION_TYPES] = {
     X(7, range->level, uint8_t, MESSAGE_PRIORITY_LEVELS - 1)                                                 \
     X(8, range->key_hash, uint64_t, UINT64_MAX)                                                              \
     X(9, range->body_size, uint32_t, UINT32_MAX)                                                             \
-    X(10, range->reason, uint8_t, DEATH_DELIVERY_LIMIT)                                                      \
+    X(10, range->reason, uint8_t, DEATH_REASON_MAX)                                                          \
     X(11, range->target_queue_id, uint64_t, UINT64_MAX)                                                      \
     X(12, range->detail_size, uint32_t, EDITED_BYTES_MAX)                                                    \
     X(13, range->relocated_by, int64_t, (uint64_t)(INT64_MAX - range->end))                                  \

@@ -8,6 +8,7 @@
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/record_copy.h"
+#include "node/service/metadata_view.h"
 #include "node/service/partition_router.h"
 #include "node/service/schemas/record_search.h"
 #include "node/service/service.h"
@@ -50,8 +51,7 @@ struct search_op {
     /* While the job runs, it owns the remaining fields and the step. */
     struct decode_job job;
     int status;
-    struct selector *selector;
-    struct text_search *text;
+    struct record_search *search;
     struct slice *chunks;
     int64_t from, to; /* The offsets to examine. */
     int64_t reached;  /* The offset after the examined ones. */
@@ -80,7 +80,7 @@ static void finish(struct search_op *op, int status)
     struct search_step *step = op->step;
     free_matches(op);
     offset_set_clear(&op->skips);
-    text_search_destroy(op->text);
+    record_search_destroy(op->search);
     if (op->step->async.is_canceled)
         status = ERR_CANCELED;
     free(op);
@@ -121,8 +121,8 @@ static bool has_key(const struct record *r, const char *key)
 static void examine_record(struct search_op *op, const struct record *r)
 {
     uint64_t cost = 0;
-    if ((op->step->key == NULL || has_key(r, op->step->key)) && selector_matches(op->selector, r) &&
-        text_search_matches(op->text, r, &cost))
+    if ((op->step->key == NULL || has_key(r, op->step->key)) &&
+        record_search_matches(op->search, op->step->id.index, r, &cost))
         add_match(op, copy_record(r, op->examined));
     op->decoded_bytes += cost / COST_PER_DECODED_BYTE;
     if (op->examined++ == 0)
@@ -152,7 +152,7 @@ static int examine_batch(struct search_op *op, const unsigned char *data, const 
     while (!has_enough(op) && (rv = batch_reader_next(&reader, &r)) > 0 && r.offset < op->to) {
         op->decoded_bytes += batch_record_size_bound(r.key_size, r.value_size, r.headers, r.header_count);
         if (r.offset >= op->from)
-            op->decoded_bytes += selector_cost(op->selector, record_sizes_of(&r)) / COST_PER_DECODED_BYTE;
+            op->decoded_bytes += record_search_cost(op->search, &r) / COST_PER_DECODED_BYTE;
         if (op->job.max_bytes != SIZE_MAX && op->decoded_bytes > SMALL_JOB_BYTES) {
             rv = ERR_TOO_LARGE;
             break;
@@ -186,15 +186,11 @@ static int examine_chunks(struct search_op *op)
 static void examine(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
-    if (!text_search_begin(op->text, job))
+    if (!record_search_begin(op->search, job))
         return;
-    op->status = selector_compile(op->step->filter, &op->selector, NULL);
-    if (op->status == 0)
-        op->status = examine_chunks(op);
-    selector_destroy(op->selector);
-    if (decode_job_exceeded(job, op->status) || text_search_lacks_schemas(op->text)) {
+    op->status = examine_chunks(op);
+    if (decode_job_exceeded(job, op->status) || record_search_lacks_schemas(op->search)) {
         free_matches(op);
-        op->selector = NULL;
         op->examined = op->read_bytes = op->decoded_bytes = 0;
     }
 }
@@ -221,7 +217,7 @@ static void advance(const struct search_op *op, struct search_step *step)
 {
     const struct match *excess = op->excess;
     step->has_timestamp = op->examined > 0;
-    step->warning = text_search_warning(op->text);
+    strcpy(step->warning, record_search_warning(op->search));
     if (step->is_backward) {
         step->position = excess != NULL ? excess->record.offset + 1 : op->from;
         step->scanned = op->examined - (excess != NULL ? excess->ordinal + 1 : 0);
@@ -242,10 +238,9 @@ static void advance(const struct search_op *op, struct search_step *step)
 static void on_examined(struct decode_job *job)
 {
     struct search_op *op = container_of(job, struct search_op, job);
-    if (!op->step->async.is_canceled && op->status == 0 && text_search_look_up(op->text, op->session)) {
-        decode_job_continue(job, examine, on_examined);
+    if (!op->step->async.is_canceled && op->status == 0 &&
+        record_search_repeat(op->search, op->session, job, examine, on_examined))
         return;
-    }
     for (unsigned i = 0; i < op->fetch.chunk_count; i++)
         slice_unref(&op->chunks[i]);
     free(op->chunks);
@@ -273,9 +268,15 @@ static void on_fetched(struct fetch_call *fetch, int status)
     op->chunks = memory_alloc((fetch->chunk_count + 1) * sizeof(*op->chunks));
     for (unsigned i = 0; i < fetch->chunk_count; i++)
         op->chunks[i] = fetch->chunks[i];
-    op->text = text_search_create(op->step->text);
-    decode_job_start(op->session->service->env, &op->job, turn_owner_of(op->session->account), examine,
-                     on_examined);
+    const struct search_step *step = op->step;
+    const struct topic_meta *topic =
+        metadata_topic_by_id(view_metadata(op->session->service), step->id.topic);
+    op->status = record_search_create(&op->search, op->session, topic, step->filter, step->text);
+    if (op->status != 0)
+        on_examined(&op->job);
+    else
+        decode_job_start(op->session->service->env, &op->job, turn_owner_of(op->session->account), examine,
+                         on_examined);
 }
 
 /* Limits a backward step's fetch to the last part of the window that may have records. Hidden batches do not
@@ -378,7 +379,7 @@ void service_search(const struct session *session, struct search_step *step,
     list_init(&op->matches);
     step->is_complete = step->has_timestamp = false;
     step->scanned = 0;
-    step->warning = NULL;
+    step->warning[0] = '\0';
     step->op = op;
     /* Unlike POSITION_END, this lookup returns both ends without waking an idle partition. */
     look_up(op, POSITION_START, on_range_found);

@@ -11,6 +11,7 @@
 #define SERVICE_DATA_SEARCH_H
 
 #include "node/env/async.h"
+#include "node/selector/content.h"
 #include "node/service/partition_call.h"
 #include "proto/batch.h"
 
@@ -28,7 +29,7 @@ struct search_step {
     bool is_backward;
     const char *key;    /* NULL matches all keys. */
     const char *filter; /* A selector; may be empty. */
-    const char *text;   /* NULL, or the argument of text_search_create. */
+    const char *text;   /* NULL, or the argument of record_search_create. */
     /* If not negative, a search that is unstarted begins at this time, inclusive, instead of at an end. */
     int64_t start_ms;
     size_t max_records; /* With 0, the step reads little, and stops before the first match. */
@@ -41,8 +42,8 @@ struct search_step {
 
     /* Results. */
     bool is_complete;
-    uint64_t scanned;    /* The number of records that the position has passed. */
-    const char *warning; /* See text_search_warning. */
+    uint64_t scanned;                /* The number of records that the position has passed. */
+    char warning[CONTENT_TEXT_SIZE]; /* See record_search_warning. */
     /* The timestamp of a record next to the new position, if the step has seen one. */
     bool has_timestamp;
     int64_t timestamp_ms;

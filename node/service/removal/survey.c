@@ -3,6 +3,7 @@
 #include "node/queue/engine.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 #define FOUND(findings, name) (((findings)&FLOTILLA__CHECK_FINDING__FINDING_##name) != 0)
@@ -175,6 +176,8 @@ static void on_result(struct log_request *request, const Flotilla__QueueResult *
     s->unanswered -= result->error != ERR_OUTCOME_UNKNOWN;
     if (s->selection != NULL) {
         s->selection->response = *result;
+        s->selection->response.message = s->selection->message;
+        snprintf(s->selection->message, sizeof s->selection->message, "%s", result->message);
         s->selection->leader_id = p->client.leader.node_id;
     }
     int status = result->error != 0 ? result->error : judge_log(p->target, result);

@@ -3,6 +3,7 @@
 #ifndef SERVICE_REMOVAL_SURVEY_H
 #define SERVICE_REMOVAL_SURVEY_H
 
+#include "node/selector/content.h"
 #include "node/service/queue_router/log_client.h"
 #include "node/service/removal/removal.h"
 
@@ -22,9 +23,11 @@ struct log_selection {
     uint64_t log_id;
     Flotilla__QueueScan scan; /* Its action is ignored. */
     Flotilla__QueueSeek seek;
+    Flotilla__FilterUser filter_user; /* For `scan` to point to. */
 
     /* Results. */
-    Flotilla__QueueResult response; /* The last one. Its pointers are invalid. */
+    Flotilla__QueueResult response; /* The last one. Its pointers are invalid, except `message`. */
+    char message[CONTENT_TEXT_SIZE];
     uint32_t leader_id;
     unsigned requests_sent; /* Of a discard. */
 };

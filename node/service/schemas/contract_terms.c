@@ -2,7 +2,6 @@
 #include "node/service/schemas/contract_terms.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "proto/util/memory.h"
-#include <stdio.h>
 #include <stdlib.h>
 
 enum { CACHE_BYTES_MAX = 16 << 20 };
@@ -27,15 +26,6 @@ static void list_versions(struct contract_rule *rule, const struct schema_subjec
     rule->latest = rule->allowed;
     while (rule->latest->version != latest->version)
         rule->latest++;
-}
-
-void contract_subject(const char *name, const char *part, const char *chosen,
-                      char subject[CONTRACT_SUBJECT_SIZE])
-{
-    if (chosen != NULL && chosen[0] != '\0')
-        snprintf(subject, CONTRACT_SUBJECT_SIZE, "%s", chosen);
-    else
-        snprintf(subject, CONTRACT_SUBJECT_SIZE, "%s-%s", name, part);
 }
 
 static void set_rule(struct contract_terms *terms, const struct metadata *m, enum record_part part,

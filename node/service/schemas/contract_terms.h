@@ -4,13 +4,8 @@
 #define SERVICE_SCHEMAS_CONTRACT_TERMS_H
 
 #include "node/base/hash.h"
-#include "node/cluster/metadata/schemas/schemas.h"
+#include "node/cluster/schemas/decoding.h"
 #include "node/service/schemas/contract.h"
-
-enum { CONTRACT_SUBJECT_SIZE = SCHEMA_SUBJECT_MAX + sizeof "-value" };
-/* Writes `chosen`, or if that is NULL or empty, the default subject of a topic or queue. */
-void contract_subject(const char *name, const char *part, const char *chosen,
-                      char subject[CONTRACT_SUBJECT_SIZE]);
 
 enum record_part { PART_KEY, PART_VALUE, RECORD_PARTS };
 

@@ -6,6 +6,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/metadata/queues/metadata_queues.h"
 #include "node/cluster/queue_changes.h"
+#include "node/cluster/schemas/decoding.h"
 #include "node/env/decode_pool.h"
 #include "node/service/metadata_view.h"
 #include "node/service/schemas/operation.h"
@@ -24,9 +25,6 @@
 
 enum {
     PAGE_STEPS = 10 * 1000 * 1000,
-    /* An item has its own limit, so that a small hostile one cannot use up the steps of its page. */
-    ITEM_STEPS = 100 * 1000,
-    ITEM_STEPS_PER_BYTE = 100,
     PAGE_TIMEOUT_MS = 5000,
     CATCH_UP_WAIT_MS = 1000,
 };
@@ -110,7 +108,7 @@ static const char *convert(struct decoder_page *p, const void *schema, struct de
     if (p->format == schema_format_of(SCHEMA_JSON) &&
         json_text_exceeds(item->data, item->size, decode_pool_large_bytes(p->session->service->env)))
         return "its JSON needs more memory than memory-bytes allows; read it with the flotilla command";
-    int64_t own_steps = MIN(ITEM_STEPS + ITEM_STEPS_PER_BYTE * (int64_t)item->size, PAGE_STEPS);
+    int64_t own_steps = schema_decoding_steps(item->size);
     int64_t steps = MIN(own_steps, p->steps_left);
     struct schema_work work;
     schema_work_init(&work, steps);

@@ -8,8 +8,8 @@
 
 #include "node/cluster/common/cluster_op.h"
 #include "node/cluster/operations/schema_changes.h"
-#include "node/env/decode_pool.h"
 #include "node/cluster/schemas/compiler.h"
+#include "node/env/decode_pool.h"
 #include "node/service/schemas/registry.h"
 #include "node/session/pools.h"
 #include "proto/arena.h"

@@ -91,7 +91,7 @@ static size_t part_of_page(uint64_t position, size_t left)
 
 /* ---- contents ---- */
 
-void content_close(struct content *c)
+void content_clear(struct content *c)
 {
     for (size_t i = 0; i < c->page_count; i++)
         page_unref(c->pages[i]);
@@ -197,7 +197,7 @@ void content_share(struct content *to, const struct content *from, size_t size, 
 
 void content_copy(struct content *to, const struct content *from)
 {
-    content_close(to);
+    content_clear(to);
     reserve(to, from->size);
     to->size = from->size;
     share(to, from, 0, to->page_count);

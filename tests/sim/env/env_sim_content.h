@@ -15,7 +15,7 @@ struct content {
 };
 
 void content_init(struct content *c);
-void content_close(struct content *c);
+void content_clear(struct content *c);
 /* Writes `data` at `position`, extending the content if necessary. Any gap reads as zeros. */
 void content_write(struct content *c, const void *data, size_t size, uint64_t position);
 /* Reads up to `size` bytes and returns the number of bytes read. */

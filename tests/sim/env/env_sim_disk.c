@@ -137,8 +137,8 @@ void sim_inode_unref(struct sim_inode *inode)
         inode->disk->stalling_file = NULL;
     inode->disk->used -= inode->live.size;
     dirty_clear(inode);
-    content_close(&inode->live);
-    content_close(&inode->durable);
+    content_clear(&inode->live);
+    content_clear(&inode->durable);
     entries_close(&inode->live_entries);
     entries_close(&inode->durable_entries);
     free(inode);

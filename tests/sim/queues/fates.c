@@ -371,6 +371,8 @@ static bool may_die(struct queue_model *q, int64_t offset, enum death_reason rea
                ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
                 (f->ttl_ms != MESSAGE_NO_TTL && reopened_ms == 0 && age_ms >= f->ttl_ms) ||
                 policies_let_expire(q, offset, reopened_ms != 0 || f->due_ms > time_ms, age_ms));
+    case DEATH_UNDECODABLE: /* These filters read only headers. */
+        return false;
     case DEATH_MAXLEN:
         return !is_leased && (s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT);
     }

@@ -137,6 +137,7 @@ struct rig_message {
     size_t body_size;
     const char *subject, *correlation_id;
     bool is_delayed_by_exchange; /* Until it is due. */
+    const char *content_type;
 };
 
 void rig_record_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,

@@ -443,6 +443,12 @@ static enum cluster_role runtime_role(void *data)
     return metadata_archive(runtime_metadata(data))->role;
 }
 
+static bool runtime_has_caught_up(void *data, uint64_t *ticket)
+{
+    (void)data, (void)ticket;
+    return true;
+}
+
 static bool runtime_may_route(void *data)
 {
     return !((struct rig *)data)->metadata_is_stale;
@@ -568,6 +574,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                                .has_ended = host_has_ended,
                                                .send = rig_record_frame,
                                                .may_route = runtime_may_route,
+                                               .has_caught_up = runtime_has_caught_up,
                                                .role = runtime_role,
                                                .served_time = runtime_served_time,
                                                .trip_breaker = runtime_trip_breaker,

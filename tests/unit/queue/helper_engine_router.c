@@ -128,7 +128,7 @@ void rig_stage(struct rig *r, struct rig_message m)
 {
     static unsigned char body[1024 * 1024];
     assert_true(m.body_size <= sizeof body);
-    struct record_header headers[8];
+    struct record_header headers[9];
     char due[24];
     snprintf(due, sizeof(due), "%" PRId64, rig_now_ms(r) + m.due_in_ms);
     size_t count = add_header(headers, HEADER_DUE, m.due_in_ms != 0 ? due : NULL);
@@ -137,6 +137,7 @@ void rig_stage(struct rig *r, struct rig_message m)
     count += add_header(headers + count, HEADER_PRIORITY, m.priority);
     count += add_header(headers + count, HEADER_TTL, m.ttl);
     count += add_header(headers + count, "color", m.color);
+    count += add_header(headers + count, HEADER_CONTENT_TYPE, m.content_type);
     count += add_header(headers + count, HEADER_ROUTING_KEY, m.subject);
     count += add_header(headers + count, HEADER_CORRELATION_ID, m.correlation_id);
     batch_builder_add(&r->builder, 1, m.key, m.key != NULL ? strlen(m.key) : 0, body, m.body_size, headers,

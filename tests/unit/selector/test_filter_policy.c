@@ -1,7 +1,7 @@
 /* Tests the filter policies of SNS. In all texts, ' stands for ". */
 #include "node/selector/attributes.h"
 #include "node/selector/filter_policy.h"
-#include "node/selector/selector.h"
+#include "tests/unit/selector/helper_plain.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -190,7 +190,7 @@ static void assert_both(const char *x, const char *policy, const char *condition
     char *body = with_quotes(text);
     const struct record record = {.value = (unsigned char *)body, .value_size = strlen(body)};
     assert_int_equal(selector_compile(condition, &selector, NULL), 0);
-    if (matches(policy, FILTER_BODY, &record) != expected || selector_matches(selector, &record) != expected)
+    if (matches(policy, FILTER_BODY, &record) != expected || matches_plain(selector, &record) != expected)
         fail_msg("%s for %.80s", condition, x);
     selector_destroy(selector);
     free(body);

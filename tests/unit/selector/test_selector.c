@@ -1,7 +1,7 @@
 /* Tests the syntax and the three-valued logic of selectors. */
 #include "node/base/prng.h"
-#include "node/selector/selector.h"
 #include "proto/error.h"
+#include "tests/unit/selector/helper_plain.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -31,7 +31,7 @@ static bool matches(const char *text, const struct record *record)
     struct error error;
     if (selector_compile(text, &selector, &error) != 0)
         fail_msg("%s: %s", text, error.message);
-    bool result = selector_matches(selector, record);
+    bool result = matches_plain(selector, record);
     selector_destroy(selector);
     return result;
 }

@@ -120,6 +120,7 @@ static void on_step(struct inspect_req *req, int status)
         api_fail_from(b->merge.call, status, req->error);
         return;
     }
+    message_search_warn(&b->message_search, req->warning);
     if (!b->merge.is_backward)
         apply_forward(b);
     else if (b->source->position < 0)

@@ -13,7 +13,7 @@ enum { PATTERN_BYTES = 280, UTF8_CONTINUATIONS_MAX = 3 };
 
 const struct field dead_letter_group_fields[] = {
     STRING("queue", REQUIRED, "The queue in which the messages died."),
-    STRING("reason", REQUIRED, "rejected, expired, maxlen or delivery_limit."),
+    STRING("reason", REQUIRED, "rejected, expired, maxlen, delivery_limit or undecodable."),
     STRING("error", REQUIRED, "The consumer's error; may be empty. Long ones are grouped by their start."),
     INTEGER("count", REQUIRED, "The number of dead letters."),
     INTEGER("oldest_ms", REQUIRED, "The time of the first death."),

@@ -25,12 +25,19 @@ static void hold(struct inspect_req *req, const struct scanned_message *m)
 static void test_messages(struct decode_job *job)
 {
     struct message_search *s = container_of(job, struct message_search, job);
-    if (!text_search_begin(s->search, job))
+    if (!record_search_begin(s->search, job))
         return;
     LIST_FOR_EACH (node, &s->messages) {
         struct held_message *held = LIST_ITEM(node, struct held_message, node);
-        held->matches = text_search_matches(s->search, &held->message.record, &s->cost);
+        held->matches =
+            record_search_matches(s->search, held->message.ref.partition, &held->message.record, &s->cost);
     }
+}
+
+void message_search_warn(struct message_search *s, const char *warning)
+{
+    if (s->warning == NULL && warning[0] != '\0')
+        s->warning = json_string_value(api_keep(s->call, json_string(warning)));
 }
 
 static void report(struct message_search *s, int status)
@@ -52,13 +59,10 @@ static void report(struct message_search *s, int status)
 static void on_tested(struct decode_job *job)
 {
     struct message_search *s = container_of(job, struct message_search, job);
-    if (text_search_look_up(s->search, s->call->session)) {
-        decode_job_continue(job, test_messages, on_tested);
+    if (record_search_repeat(s->search, s->call->session, job, test_messages, on_tested))
         return;
-    }
-    if (s->warning == NULL)
-        s->warning = text_search_warning(s->search);
-    text_search_destroy(s->search);
+    message_search_warn(s, record_search_warning(s->search));
+    record_search_destroy(s->search);
     report(s, 0);
 }
 
@@ -69,7 +73,7 @@ static void on_listed(struct inspect_req *req, int status)
         report(s, status);
         return;
     }
-    s->search = text_search_create(api_string(s->call, "search", NULL));
+    (void)record_search_create(&s->search, s->call->session, NULL, "", api_string(s->call, "search", NULL));
     decode_job_start(s->call->service->env, &s->job, turn_owner_of(s->call->session->account), test_messages,
                      on_tested);
 }
@@ -77,13 +81,13 @@ static void on_listed(struct inspect_req *req, int status)
 void message_search_scan(struct message_search *s, struct api_call *call, struct inspect_req *req,
                          uint64_t queue_id, const struct scan *scan, inspect_cb cb)
 {
+    s->call = call;
     if (api_string(call, "search", NULL) == NULL) {
         queue_scan(call->session, req, queue_id, scan, cb);
         return;
     }
     struct scan listing = *scan;
     listing.each = hold;
-    s->call = call;
     s->own_req = (struct inspect_req){.data = s, .timeout_ms = req->timeout_ms};
     s->req = req;
     s->each = scan->each;

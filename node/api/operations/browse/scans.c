@@ -47,6 +47,7 @@ static void on_step(struct inspect_req *req, int status)
         api_fail_from(s->call, status, req->error);
         return;
     }
+    message_search_warn(&s->message_search, req->warning);
     if (s->scan.cursor.end_offset == 0)
         s->scan.horizon = req->end_offset;
     s->after_step(s);
@@ -321,8 +322,8 @@ static const struct field count_body[] = {
     LISTED_FIELD,
     {0}};
 static const struct field count_fields[] = {
-    INTEGER("count", REQUIRED, "The number of messages that this request has selected."), CURSOR_FIELD,
-    NAMED("MessageCount")};
+    INTEGER("count", REQUIRED, "The number of messages that this request has selected."),
+    SEARCH_WARNING_FIELD, CURSOR_FIELD, NAMED("MessageCount")};
 
 const struct api_operation scan_operations[] = {
     {"browseQueue", "GET", "/v1/queues/{queue}/messages", "Show messages without consuming them",

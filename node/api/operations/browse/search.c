@@ -59,7 +59,7 @@ static void on_step(struct search_step *step, int status)
                   (json_int_t)s->step_bytes, "complete", step->is_complete);
     if (step->has_timestamp)
         row_set_integer(result, "timestamp_ms", step->timestamp_ms);
-    if (step->warning != NULL)
+    if (step->warning[0] != '\0')
         json_object_set_new(result, "warning", json_string(step->warning));
     if (status != 0)
         json_object_set_new(

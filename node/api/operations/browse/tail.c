@@ -122,6 +122,7 @@ static void on_step(struct inspect_req *req, int status)
         api_fail_from(t->call, status, req->error);
         return;
     }
+    message_search_warn(&t->message_search, req->warning);
     bool is_at_end = req->is_complete || req->cursor.end_offset == 0;
     if (!t->finds_ends || strcmp(api_string(t->call, "from", "end"), "end") == 0)
         log->offset = is_at_end ? MAX(log->offset, req->end_offset) : req->cursor.offset;

@@ -163,6 +163,11 @@ size_t metadata_schema_count(const struct metadata *m)
     return m->schemas->by_id.count;
 }
 
+int32_t metadata_schema_last_id(const struct metadata *m)
+{
+    return m->schemas->last_id;
+}
+
 size_t metadata_schema_bytes(const struct metadata *m)
 {
     return m->schemas->bytes;

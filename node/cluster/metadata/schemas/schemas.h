@@ -91,6 +91,7 @@ struct schema_subject {
 
 const struct schema_meta *metadata_schema(const struct metadata *m, int32_t id);
 size_t metadata_schema_count(const struct metadata *m);
+int32_t metadata_schema_last_id(const struct metadata *m); /* The highest that a schema has ever had, or 0. */
 /* Returns an upper bound on the size of all schemas, subjects and versions in a snapshot. */
 size_t metadata_schema_bytes(const struct metadata *m);
 

@@ -615,6 +615,7 @@ static void on_connected(struct log_client *c)
     attach.client_user = h->owner->client.user;
     attach.client_name = h->owner->client.name;
     attach.client_address = h->owner->client.address;
+    attach.filter_user = h->owner->filter_user;
     attach.selector_syntax = h->owner->selector_syntax;
     attach.isolates_attempts = h->owner->isolates_attempts;
     attach.retries_unseen = h->owner->retries_unseen;

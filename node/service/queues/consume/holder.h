@@ -37,8 +37,9 @@ struct holder_owner {
     bool is_failover, ignores_delays;
     enum selector_syntax selector_syntax;
     enum key_affinity affinity;
-    char *selector;    /* Owned by the receiver; may be NULL. */
-    char *spread_name; /* Orders failover consumers. Owned by the receiver; may be NULL. */
+    char *selector;                    /* Owned by the receiver; may be NULL. */
+    Flotilla__FilterUser *filter_user; /* Likewise, and set together with it. */
+    char *spread_name;                 /* Orders failover consumers. Owned by the receiver; may be NULL. */
     int32_t priority;
     bool is_topic_consumer;
     bool has_dropped_settlements; /* A leader has rejected a holder that came back with some. */

@@ -7,6 +7,7 @@
 #include "node/env/sabotage.h"
 #include "node/selector/selector.h"
 #include "node/service/queue_access.h"
+#include "node/service/queue_router/filter_user.h"
 #include "node/service/queues/consume/events.h"
 #include "node/service/queues/consume/pauses.h"
 #include "node/service/queues/consume/receiver_internal.h"
@@ -113,6 +114,7 @@ static void free_receiver(struct receiver *r)
     bytes_close(&r->unwritten.entries);
     free(r->holders);
     free(r->owner.selector);
+    free(r->owner.filter_user);
     free(r->owner.spread_name);
     free(r->end_text);
     free(r->name);
@@ -621,6 +623,20 @@ static const struct source_type receiver_type = {wake_source, begin_drain, settl
 
 /* ---- the interface ---- */
 
+/* Returns one allocation, because a holder may attach again after the session has ended. */
+static Flotilla__FilterUser *copy_filter_user(const struct session *session)
+{
+    Flotilla__FilterUser user = filter_user_of(session);
+    Flotilla__FilterUser *copy =
+        memory_alloc(sizeof user + strlen(user.name) + strlen(user.roles) + strlen(user.peer) + 3);
+    *copy = user;
+    copy->name = (char *)(copy + 1);
+    copy->roles = stpcpy(copy->name, user.name) + 1;
+    copy->peer = stpcpy(copy->roles, user.roles) + 1;
+    strcpy(copy->peer, user.peer);
+    return copy;
+}
+
 /* The leaders compile the selector too, but one may be unreachable. */
 static void set_selector(struct receiver *r, const char *text)
 {
@@ -702,6 +718,7 @@ struct receiver *receiver_open(const struct session *session, const struct recei
     credit_open(r);
     set_selector(r, options->selector);
     r->options.selector = r->owner.selector;
+    r->owner.filter_user = r->owner.selector != NULL ? copy_filter_user(session) : NULL;
     start(r);
     return r;
 }

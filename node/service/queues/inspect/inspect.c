@@ -1,6 +1,7 @@
 /* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
 #include "node/service/queues/inspect/inspect.h"
 #include "node/cluster/clock/timestamps.h"
+#include "node/service/queue_router/filter_user.h"
 #include "node/service/queues/inspect/events.h"
 
 #include "node/cluster/routing/routing_lease.h"
@@ -403,6 +404,8 @@ static void on_scanned(struct inspect_op *op, const Flotilla__QueueResult *resul
                        const struct slice *payload)
 {
     int64_t first = op->parts[0].log.first_offset;
+    if (result->message[0] != '\0')
+        snprintf(op->req->warning, sizeof op->req->warning, "%s", result->message);
     struct scan_cursor next = {op->scan.cursor.partition, first + result->next_offset,
                                first + result->end_offset};
     if (op->check != NULL && result->n_runs > 0) {
@@ -497,6 +500,7 @@ static void on_connected(struct log_client *c)
     Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
     Flotilla__QueueScan scan = encode_scan(&op->scan, part->log.first_offset);
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    Flotilla__FilterUser user = filter_user_of(op->session);
     struct bytes edited = {0};
     frame.queue_id = op->queue_id;
     if (op->kind == INSPECT_SCAN) {
@@ -507,6 +511,7 @@ static void on_connected(struct log_client *c)
         scan.edited = (ProtobufCBinaryData){edited.size, edited.data};
         op->req->changes_sent += scan.action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
+        scan.filter_user = scan.selector[0] != '\0' ? &user : NULL;
         frame.scan = &scan;
     } else {
         describe.counts_as_use = op->counts_as_use;
@@ -574,6 +579,8 @@ static void remove_selection(struct inspect_op *op, struct queue_log_ref log)
 {
     op->selection = (struct log_selection){log.id, encode_scan(&op->scan, log.first_offset),
                                            .seek = FLOTILLA__QUEUE_SEEK__INIT};
+    op->selection.filter_user = filter_user_of(op->session);
+    op->selection.scan.filter_user = &op->selection.filter_user;
     op->selection.seek.offset = op->target.offset;
     op->selection.seek.evicts = op->evicts;
     op->selection.seek.unsubscribes = op->unsubscribes;

@@ -9,6 +9,7 @@
 #define SERVICE_QUEUES_INSPECT_INSPECT_H
 
 #include "node/env/async.h"
+#include "node/selector/content.h"
 #include "node/service/removal/conditions.h"
 #include "node/service/service.h"
 #include "proto/queue/message.h"
@@ -56,6 +57,7 @@ struct inspect_req {
         missed; /* With includes_settled: the offsets that the step has passed because they are deleted. */
     int64_t skipped_before; /* The number of offsets just before the step's start that the log has skipped. */
     bool is_complete;       /* True if the scan has reached the end. */
+    char warning[CONTENT_TEXT_SIZE]; /* Not empty if its selector could not decode a message. */
     unsigned
         changes_sent; /* Above 1, `count` may omit what an earlier attempt of a scan's step has changed. */
     /* The counts and the position of each partition, after a successful queue_describe. Those of an inbox

@@ -1,9 +1,9 @@
 /* Tests the contracts of topics through the service layer, on simulated nodes. */
 #include "node/app/node_internal.h"
+#include "node/cluster/schemas/compiler.h"
 #include "node/partition/internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/data/produce.h"
-#include "node/cluster/schemas/compiler.h"
 #include "node/service/schemas/inspection.h"
 #include "node/service/schemas/registry.h"
 #include "proto/error.h"

@@ -1,7 +1,7 @@
 /* Tests the decoder's rights, limits, catch-up and shutdown, on simulated nodes. */
 #include "node/app/node_internal.h"
-#include "node/service/metadata_view.h"
 #include "node/cluster/schemas/compiler.h"
+#include "node/service/metadata_view.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
 #include "proto/util/units.h"

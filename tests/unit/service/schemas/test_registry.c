@@ -1,8 +1,8 @@
 /* Tests the operations of the schema registry, their rights and the cache of compiled schemas, on simulated
  * nodes. */
 #include "node/app/node_internal.h"
-#include "node/service/metadata_view.h"
 #include "node/cluster/schemas/compiler.h"
+#include "node/service/metadata_view.h"
 #include "node/service/schemas/registry.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
