@@ -208,7 +208,8 @@ bool run_has_subjects(const struct run_options *o)
 bool run_has_schemas(const struct run_options *o)
 {
     const bool is_own =
-        o->sabotage == SABOTAGE_SCHEMA_REVISION_IGNORED || o->sabotage == SABOTAGE_STALE_CONTRACT;
+        o->sabotage == SABOTAGE_SCHEMA_REVISION_IGNORED || o->sabotage == SABOTAGE_STALE_CONTRACT ||
+        o->sabotage == SABOTAGE_FILTER_MISSES_SCHEMA || o->sabotage == SABOTAGE_UNDECODABLE_SKIPPED;
     return !is_mixed(o) ? is_own : o->seed % 7 < 2 && takes_part(o, SCHEMAS);
 }
 

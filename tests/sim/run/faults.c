@@ -77,7 +77,7 @@ static void start_load(struct run *r)
     if (run_has_removals(r->options))
         r->removals = removal_workload_create(&r->cluster, &r->history, r->transactions != NULL);
     if (run_has_schemas(r->options))
-        r->schemas = schema_workload_create(&r->cluster, &r->history);
+        r->schemas = schema_workload_create(&r->cluster, &r->history, !run_has_queues(r->options));
     if (run_has_migration(r->options))
         r->migration = migration_workload_create(&r->cluster, &r->history);
     txn_workload_start(r->transactions);

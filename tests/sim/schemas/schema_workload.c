@@ -1,6 +1,7 @@
 /* Each schema is an Avro enum, which the checker represents as a bit mask of its symbols. A version is
  * backward compatible exactly if it has all symbols of its predecessor. Clients add a random symbol to the
  * latest known version, so two concurrent registrations are each valid, but usually exclude each other. */
+#include "tests/sim/schemas/schema_workload.h"
 #include "node/cluster/metadata/schemas/schemas.h"
 #include "node/service/schemas/decoder.h"
 #include "node/service/schemas/registry.h"
@@ -8,7 +9,7 @@
 #include "proto/util/memory.h"
 #include "tests/sim/queues/sessions.h"
 #include "tests/sim/schemas/checked_topic.h"
-#include "tests/sim/schemas/schema_workload.h"
+#include "tests/sim/schemas/filtered_queue.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -43,6 +44,7 @@ struct schema_workload {
     unsigned current;   /* The subject that receives new versions. */
     int32_t ids[MASKS]; /* 0 if the schema has not been seen. */
     struct checked_topic *topic;
+    struct filtered_queue *queue; /* May be NULL. */
     bool has_ended;
 };
 
@@ -200,6 +202,8 @@ void schema_workload_step(struct schema_workload *w)
     if (w == NULL)
         return;
     checked_topic_step(w->topic, w->has_ended);
+    if (w->queue != NULL)
+        filtered_queue_step(w->queue, w->has_ended);
     if (w->has_ended || draw(w, STEPS_PER_BURST) != 0)
         return;
     if (w->subjects[w->current].latest >= SYMBOLS - 2 && w->current + 1 < SUBJECTS)
@@ -230,6 +234,8 @@ bool schema_workload_is_settled(struct schema_workload *w, char *why, size_t why
 {
     if (w == NULL)
         return true;
+    if (w->queue != NULL && !filtered_queue_is_settled(w->queue, why, why_size))
+        return false;
     if (!checked_topic_is_settled(w->topic)) {
         snprintf(why, why_size, "the topic with a contract has pending calls or unread records");
         return false;
@@ -251,12 +257,14 @@ bool schema_workload_is_settled(struct schema_workload *w, char *why, size_t why
     return true;
 }
 
-struct schema_workload *schema_workload_create(struct sim_cluster *cluster, struct history *history)
+struct schema_workload *schema_workload_create(struct sim_cluster *cluster, struct history *history,
+                                               bool has_queue)
 {
     struct schema_workload *w = memory_zalloc(sizeof *w);
     w->cluster = cluster;
     w->history = history;
     w->topic = checked_topic_create(cluster, history);
+    w->queue = has_queue ? filtered_queue_create(cluster, history) : NULL;
     for (unsigned i = 0; i < SUBJECTS; i++)
         snprintf(w->subjects[i].name, NAME_SIZE, "subject-%u", i);
     return w;

@@ -6,7 +6,9 @@
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/cluster.h"
 
-struct schema_workload *schema_workload_create(struct sim_cluster *cluster, struct history *history);
+/* `has_queue` adds filtered_queue.h. The verifier of the queue workload would take its orders for its own. */
+struct schema_workload *schema_workload_create(struct sim_cluster *cluster, struct history *history,
+                                               bool has_queue);
 void schema_workload_step(struct schema_workload *w);
 void schema_workload_end(struct schema_workload *w);
 /* Returns true once all calls have completed, and every node has every acknowledged version. */
