@@ -49,6 +49,7 @@ frontend_headers=(
     node/partition/transactions/claim.h
     node/partition/transactions/isolation.h
     node/partition/transactions/producer_view.h
+    node/queue/dedup/idempotency_key.h
     node/queue/stream/stream_call.h
     node/transaction/transaction_view.h
 )

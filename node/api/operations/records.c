@@ -3,7 +3,6 @@
 #include "node/api/conversion.h"
 #include "node/api/operations/topics.h"
 #include "node/base/assert.h"
-#include "node/cluster/cluster.h"
 #include "node/config/config.h"
 #include "node/selector/selector.h"
 #include "node/service/data/positions.h"
@@ -108,8 +107,8 @@ static uint32_t choose_partition(const struct appending *a, uint32_t count)
 static void append(struct appending *a, uint32_t index)
 {
     struct api_call *call = a->call;
-    const struct topic_meta *topic =
-        metadata_topic_by_id(cluster_metadata(call->service->cluster), a->topic_id);
+    const struct topic_meta *topic = NULL; /* Without one, service_produce reports the reason. */
+    (void)view_topic_by_id(call->session, ACL_WRITE, a->topic_id, &topic);
     const uint32_t leader = topic != NULL && index < topic->partition_count
                                 ? view_live_leader(call->service, &topic->partitions[index])
                                 : 0;
