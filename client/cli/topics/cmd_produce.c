@@ -1,5 +1,6 @@
 /* The command `flotilla produce`, which sends each argument or input line as a record. */
 #include "client/cli/schemas/encoding.h"
+#include "client/cli/topics/expired_records.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/record_json.h"
@@ -35,6 +36,7 @@ struct produce {
     struct flotilla_header headers[HEADERS_MAX];
     size_t header_count;
     struct encoding encoding;
+    struct expiry_check expiry;
     bool from_json;
     bool create;
     bool print_offsets;
@@ -217,7 +219,13 @@ static int send_json(struct produce *p, struct flotilla_producer *producer, cons
         if (p->partition != FLOTILLA_PARTITION_ANY) {
             json.record.partition = (int32_t)p->partition;
         }
-        status = send_record(p, producer, &json.record);
+        status = expiry_check_record(&p->expiry, json.record.timestamp_ms, &p->send_error);
+        if (status == 0) {
+            status = send_record(p, producer, &json.record);
+        } else {
+            error_wrap(&p->send_error, "%s %" PRIu64 " and the later ones were not sent",
+                       p->value_count > 0 ? "record" : "line", p->lines);
+        }
     } else if (json_object_get(json.root, "omitted_headers") != NULL) {
         (void)error_set(&p->send_error, FLOTILLA_ERR_INVALID_ARGUMENT,
                         "line %" PRIu64
@@ -402,6 +410,7 @@ static int produce(struct produce *p, struct cli_target *target, struct flotilla
     int status =
         p->create ? CLI_OK : cli_find_topic(p->command, target, client, p->topic, p->partition, NULL);
     if (status == CLI_OK) {
+        p->expiry = (struct expiry_check){client, p->topic, (int)target->timeout_ms, .may_create = p->create};
         status = produce_from(p, target, client, options, in);
     }
     encoding_close(&p->encoding);
@@ -463,7 +472,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          0},
         {"from-json", 'J', CLI_FLAG, &p.from_json, NULL,
          "read records in the format of `consume --json`, including keys, headers, timestamps and "
-         "partitions; only \"value\" is required",
+         "partitions; only \"value\" is required; a record that is older than the topic's retention fails",
          0, 0},
         ENCODING_OPTIONS(p.encoding),
         {"partition", 'p', CLI_NUMBER, &p.partition, "N",

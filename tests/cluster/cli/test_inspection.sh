@@ -53,7 +53,7 @@ expect 0 '"value":"30"' consume orders --last 1 --json
 expect 2 'omit --from' consume orders --last 1 --from beginning
 expect 1 'nosuch' consume nosuch --last 1
 # Each transaction adds a marker, so the last three offsets have fewer than three records.
-flotilla topic create ledger --partitions 1 >/dev/null
+flotilla topic create ledger --partitions 1 --config retention.ms=-1 >/dev/null
 for value in a b c d; do flotilla produce ledger $value --transactional-id t; done
 eventually expect 0 '^b c d $' consume ledger --last 3
 # A record with an old timestamp is still the last of its partition.

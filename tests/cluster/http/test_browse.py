@@ -59,7 +59,7 @@ def check_search_of_mixed_sizes_finds_each_record_once(c, api):
 
 
 def check_search_ignores_markers_and_disordered_times(c, api):
-    api("POST", "/topics", {"name": "odd", "partitions": 3, "replicas": 1})
+    api("POST", "/topics", {"name": "odd", "partitions": 3, "replicas": 1, "settings": {"retention.ms": "-1"}})
     for first in (0, 50):
         lines = [json.dumps({"key": str(n), "value": "v", "timestamp": 1700000000000 + n * 37 % 11}) for n in range(first, first + 50)]
         c.tool("produce", "odd", "--from-json", "--transactional-id", "t", input="\n".join(lines))
