@@ -211,7 +211,7 @@ enum {
     FLOTILLA_QUEUE_DEFAULT = -1
 }; /* As a duration, selects the queue's back-off or the receiver's lease. */
 
-/* These four functions settle a message of flotilla_receive and free it, whatever they return. They do not
+/* These five functions settle a message of flotilla_receive and free it, whatever they return. They do not
  * wait: the library sends settlements in batches. They return 0, or FLOTILLA_ERR_LEASE_LOST if the lease is
  * already known to have ended, in which case the message may be delivered again. `reason` may be NULL; a dead
  * letter keeps its first 1024 bytes. */
@@ -223,6 +223,9 @@ int flotilla_retry(const struct flotilla_message *message, int64_t delay_ms, con
                    size_t error_size);
 /* Makes the message available again without counting a failure. */
 int flotilla_release(const struct flotilla_message *message, char *error, size_t error_size);
+/* Works like flotilla_release for a message that nothing has processed, and does not count the delivery
+ * either. */
+int flotilla_put_back(const struct flotilla_message *message, char *error, size_t error_size);
 /* Dead-letters the message without further attempts. */
 int flotilla_reject(const struct flotilla_message *message, const char *reason, char *error,
                     size_t error_size);

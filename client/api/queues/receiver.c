@@ -147,6 +147,11 @@ int flotilla_release(const struct flotilla_message *message, char *error, size_t
     return settle(message, OUTCOME_RELEASE, FLOTILLA_QUEUE_DEFAULT, NULL, error, error_size);
 }
 
+int flotilla_put_back(const struct flotilla_message *message, char *error, size_t error_size)
+{
+    return settle(message, OUTCOME_UNSENT, FLOTILLA_QUEUE_DEFAULT, NULL, error, error_size);
+}
+
 int flotilla_reject(const struct flotilla_message *message, const char *reason, char *error,
                     size_t error_size)
 {

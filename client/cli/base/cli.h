@@ -72,6 +72,7 @@ struct cli_command {
     const char *program; /* The program name in help and error messages, or NULL for "flotilla". */
     /* The options that --help shows, in that order and separated by spaces. NULL selects all of its own. */
     const char *common;
+    const char *notes; /* Lines that follow the summary in the help, or NULL. */
 };
 
 /* Runs the command, and returns its exit status. */

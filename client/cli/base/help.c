@@ -138,8 +138,9 @@ void help_print(const struct cli_command *command, const struct cli_option *opti
             s->items[s->count++] = o;
         connects |= strcmp(o->name, "context") == 0;
     }
-    printf("%s\n\nUsage: %s %s%s%s%s\n", command->summary, cli_program(command), command->name,
-           count > 0 ? " [OPTIONS]" : "", command->arguments[0] != 0 ? " " : "", command->arguments);
+    printf(command->notes != NULL ? "%s\n\n%s\n\n" : "%s\n\n", command->summary, command->notes);
+    printf("Usage: %s %s%s%s%s\n", cli_program(command), command->name, count > 0 ? " [OPTIONS]" : "",
+           command->arguments[0] != 0 ? " " : "", command->arguments);
     print_options("Options", &common);
     if (all) {
         others.items[others.count++] = &help;

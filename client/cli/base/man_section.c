@@ -87,6 +87,10 @@ void man_print_command(const struct cli_command *command, const struct cli_optio
     printf("%s%s\"\n", command->arguments[0] != 0 ? " " : "", command->arguments);
     man_print_text(command->summary);
     fputs(".\n", stdout);
+    if (command->notes != NULL) {
+        man_print_text(command->notes);
+        putchar('\n');
+    }
     if (common) {
         fputs("Takes the common options.\n", stdout);
     } else if (has_option(options, count, "ca-file")) {

@@ -3,13 +3,14 @@
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/scan.h"
 #include "client/cli/util/interrupt.h"
+#include "client/cli/util/paced_output.h"
 
 #include "proto/util/units.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
-enum { PREFETCH = 1000, RECEIVE_STEP_MS = 100 };
+enum { PREFETCH = 1000, RECEIVE_STEP_MS = 100, EXTENSIONS_PER_LEASE = 3 };
 
 /* ---- receive ---- */
 
@@ -19,25 +20,33 @@ static const char *const OUTCOME_NAMES[OUTCOMES] = {"ack", "retry", "release", "
 struct receiving {
     struct cli_session session;
     int64_t count;
-    bool follows, is_full;
+    bool follows, is_full, is_terminal;
     enum outcome outcome;
     const char *error_text, *filter;
-    uint64_t received;
+    struct paced_output output;
+    const struct flotilla_message *held[PREFETCH]; /* Those of the output's round. */
+    uint64_t extended_ns;                          /* When their leases began. */
     struct decoding_options decoding_options;
 };
 
-/* Returns false if the output failed. A message is settled only after it has left this process. */
-static bool print_message(const struct receiving *r, const struct flotilla_message *message)
+/* Adds a message to the output's round. The functions that display it print to stdout, which a terminal must
+ * remain so that they escape control characters. */
+static void print_message(struct receiving *r, const struct flotilla_message *message)
 {
+    const bool is_first = r->output.taken + r->output.pending == 0;
+    FILE *const standard = stdout, *const round = paced_output_add(&r->output);
+    stdout = r->is_terminal ? standard : round;
     if (r->session.target.json) {
         cli_print_json(display_message_json(message));
     } else if (r->is_full) {
-        fputs(r->received > 0 ? "\n" : "", stdout);
+        fputs(is_first ? "" : "\n", stdout);
         display_message(message);
     } else {
         display_body(message, true);
     }
-    return fflush(stdout) == 0 && !ferror(stdout);
+    stdout = standard;
+    if (r->is_terminal && (fflush(stdout) != 0 || ferror(stdout)))
+        r->output.error = EIO;
 }
 
 /* A lost lease needs no handling here, because the final flush reports it. */
@@ -53,15 +62,50 @@ static void settle(const struct receiving *r, const struct flotilla_message *mes
         flotilla_reject(message, r->error_text, NULL, 0);
 }
 
-/* Works like flotilla_receive, but returns FLOTILLA_ERR_CLOSED at a signal and when the wait is over. */
+static void extend_if_due(struct receiving *r)
+{
+    const int64_t lease_ms = r->held[0]->lease_ms;
+    if (lease_ms <= 0 ||
+        cli_now_ns() - r->extended_ns < (uint64_t)lease_ms * NS_PER_MS / EXTENSIONS_PER_LEASE)
+        return;
+    r->extended_ns = cli_now_ns();
+    for (size_t i = 0; i < r->output.pending; i++)
+        flotilla_extend(r->held[i], FLOTILLA_QUEUE_DEFAULT, NULL, 0);
+}
+
+/* Settles the messages of the round once stdout has taken them. Returns false if they stay pending, after an
+ * error or a signal. */
+static bool complete_round(struct receiving *r)
+{
+    const size_t count = r->output.pending;
+    while (r->output.error != 0 || !paced_output_deliver(&r->output, RECEIVE_STEP_MS)) {
+        if (r->output.error != 0 || interrupt_count() > 0)
+            return false;
+        extend_if_due(r);
+    }
+    for (size_t i = 0; i < count; i++)
+        settle(r, r->held[i]);
+    return true;
+}
+
+/* Works like flotilla_receive, but completes the round before it waits. Returns FLOTILLA_ERR_CLOSED at a
+ * signal, after an error of the output, and when the wait is over. */
 static int next_message(struct receiving *r, struct flotilla_receiver *receiver,
                         const struct flotilla_message **message)
 {
+    if (r->output.pending > 0 && r->output.pending < PREFETCH && !paced_output_is_full(&r->output) &&
+        !r->is_terminal && interrupt_count() == 0 && flotilla_receive(receiver, 0, message, NULL, 0) == 0)
+        return 0;
+    if (!complete_round(r))
+        return FLOTILLA_ERR_CLOSED;
+
     uint64_t deadline_ns = cli_now_ns() + (uint64_t)r->session.target.timeout_ms * NS_PER_MS;
-    while (interrupt_count() == 0 && (r->follows || cli_now_ns() < deadline_ns)) {
+    while (interrupt_count() == 0 && r->output.error == 0 && (r->follows || cli_now_ns() < deadline_ns)) {
         int status = flotilla_receive(receiver, RECEIVE_STEP_MS, message, CLI_ERROR(r->session));
+        r->extended_ns = cli_now_ns();
         if (status != FLOTILLA_ERR_TIMED_OUT)
             return status;
+        paced_output_check_reader(&r->output);
     }
     return FLOTILLA_ERR_CLOSED;
 }
@@ -76,20 +120,25 @@ static int receive_messages(struct receiving *r)
     interrupt_catch("the last settlements", INTERRUPT_RESTARTS_IO);
     struct decoding decoding;
     decoding_init(&decoding, r->decoding_options, &s->target, s->client);
+    paced_output_open(&r->output);
+    r->is_terminal = cli_is_terminal(stdout);
     const struct flotilla_message *message;
     while ((status = next_message(r, receiver, &message)) == 0) {
         struct flotilla_message shown = decoding_message(&decoding, message);
-        if (!print_message(r, &shown)) {
-            status = errno == EPIPE ? FLOTILLA_ERR_CLOSED : FLOTILLA_ERR_IO;
-            (void)error_set(&s->error, status, "cannot write to standard output: %s", strerror(errno));
-            flotilla_release(message, NULL, 0);
-            break;
-        }
-        settle(r, message);
-        r->received++;
+        r->held[r->output.pending] = message;
+        print_message(r, &shown);
     }
     decoding_close(&decoding);
-    return session_close_receiver(s, receiver, status == FLOTILLA_ERR_CLOSED ? 0 : status);
+
+    flotilla_receiver_stop(receiver);
+    for (size_t i = 0; i < r->output.pending; i++)
+        flotilla_put_back(r->held[i], NULL, 0);
+    status = session_close_receiver(s, receiver, status == FLOTILLA_ERR_CLOSED ? 0 : status);
+    paced_output_close(&r->output);
+    if (status == 0 && r->output.error != 0 && r->output.error != EPIPE)
+        return error_set(&s->error, FLOTILLA_ERR_IO, "cannot write to standard output: %s",
+                         strerror(r->output.error));
+    return status;
 }
 
 static bool parse_outcome(const struct cli_command *self, struct receiving *r, const char *name)
@@ -136,7 +185,7 @@ static int receive(const struct cli_command *self, int argc, char **argv)
     if (status != CLI_OK)
         return status;
 
-    if (r.received > 0 || interrupt_count() > 0 || ferror(stdout))
+    if (r.output.taken > 0 || interrupt_count() > 0 || r.output.error != 0)
         return CLI_OK;
     char waited[DISPLAY_TEXT_SIZE];
     cli_error(self, "no message arrived within %s; `flotilla queue describe %s` shows the queue's state",
@@ -203,6 +252,7 @@ const struct cli_command receive_commands[] = {
         .name = "queue receive",
         .arguments = "QUEUE",
         .summary = "Take messages from a queue, print them and settle them",
+        .notes = PACED_OUTPUT_HELP "\nTo settle by the result of a command, use `flotilla queue work`.",
         .common = "count follow timeout outcome full json",
         .examples = "  flotilla queue receive emails\n"
                     "  flotilla queue receive emails --count 0 --timeout 1s --json\n"

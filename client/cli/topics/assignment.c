@@ -22,7 +22,7 @@ static size_t lower_bound(const struct assignment *s, const char *topic, int32_t
     return low;
 }
 
-static struct assigned_partition *find(const struct assignment *s, const char *topic, int32_t partition)
+struct assigned_partition *assignment_find(const struct assignment *s, const char *topic, int32_t partition)
 {
     size_t at = lower_bound(s, topic, partition);
     bool found = at < s->count && s->list[at].partition == partition && strcmp(s->list[at].topic, topic) == 0;
@@ -31,7 +31,7 @@ static struct assigned_partition *find(const struct assignment *s, const char *t
 
 void assignment_add(struct assignment *s, const char *topic, int32_t partition)
 {
-    if (find(s, topic, partition) != NULL) {
+    if (assignment_find(s, topic, partition) != NULL) {
         return;
     }
     s->list = memory_realloc(s->list, (s->count + 1) * sizeof(*s->list));
@@ -43,7 +43,7 @@ void assignment_add(struct assignment *s, const char *topic, int32_t partition)
 
 void assignment_remove(struct assignment *s, const char *topic, int32_t partition)
 {
-    struct assigned_partition *assigned_partition = find(s, topic, partition);
+    struct assigned_partition *assigned_partition = assignment_find(s, topic, partition);
     if (assigned_partition == NULL) {
         return;
     }
@@ -53,7 +53,7 @@ void assignment_remove(struct assignment *s, const char *topic, int32_t partitio
 
 void assignment_set_at_end(struct assignment *s, const char *topic, int32_t partition, bool at_end)
 {
-    struct assigned_partition *assigned_partition = find(s, topic, partition);
+    struct assigned_partition *assigned_partition = assignment_find(s, topic, partition);
     if (assigned_partition != NULL) {
         assigned_partition->at_end = at_end;
     }

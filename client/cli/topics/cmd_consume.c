@@ -3,10 +3,10 @@
 #include "client/cli/schemas/filtering.h"
 #include "client/cli/topics/assignment.h"
 #include "client/cli/topics/last_records.h"
-#include "client/cli/topics/paced_output.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
 #include "client/cli/util/interrupt.h"
+#include "client/cli/util/paced_output.h"
 #include "client/cli/util/position.h"
 #include "client/cli/util/record_json.h"
 #include "client/cli/util/waits.h"
@@ -17,7 +17,6 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +26,7 @@ enum {
     ERROR_SIZE = 512,
     LAST_MAX = 1000000,
     POLL_MS = 100,
-    STALL_MS = 1000,
+    STALL_MS = 500,
     COMMIT_EVERY_NS = 1000000000,
     COMMIT_TIMEOUT_MS = 5000,
     PROBE_TIMEOUT_MS = 2000
@@ -60,10 +59,9 @@ struct consume {
     int64_t printed;
     uint64_t committed_ns;
     atomic_bool is_committing; /* An asynchronous commit is pending. */
-    int output_errno;          /* The error that occurred on stdout, or 0. */
     bool joins;                /* Whether the consumer joins the group as a member. */
     bool is_leaving;
-    struct paced_output output; /* Used only with a group. */
+    struct paced_output output; /* Without a group, only its `error` is used. */
     struct assignment assignment;
     struct decoding_options decoding_options;
     struct decoding decoding;
@@ -166,10 +164,10 @@ static void print_record(void *data, FILE *out, const struct flotilla_record *re
 
 static bool flush_output(struct consume *c)
 {
-    if (c->output_errno == 0 && (fflush(stdout) != 0 || ferror(stdout))) {
-        c->output_errno = errno != 0 ? errno : EIO;
+    if (c->output.error == 0 && (fflush(stdout) != 0 || ferror(stdout))) {
+        c->output.error = errno != 0 ? errno : EIO;
     }
-    return c->output_errno == 0;
+    return c->output.error == 0;
 }
 
 static void on_committed(void *data, int status, const char *message)
@@ -179,82 +177,102 @@ static void on_committed(void *data, int status, const char *message)
     atomic_store(&c->is_committing, false);
 }
 
-/* Commits at most once per second. Only records already flushed to stdout are committed, so a record that
- * never reached the pipe is read again. */
+/* Commits the records that stdout has taken, where the library's offsets cannot serve: they include a pending
+ * round, and lack a record that was put back. Returns 0 or the first error. */
+static int commit_taken(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < c->assignment.count; i++) {
+        const struct assigned_partition *p = &c->assignment.list[i];
+        const int64_t end = p->round < c->output.taken ? p->printed_end : p->earlier_end;
+        if (end > 0 && (c->output.pending > 0 || p->is_put_back) &&
+            end > flotilla_consumer_committed(consumer, p->topic, p->partition)) {
+            rc = flotilla_consumer_commit_offset(
+                consumer,
+                &FLOTILLA_INIT(flotilla_commit, .topic = p->topic, .partition = p->partition, .offset = end),
+                COMMIT_TIMEOUT_MS, error, error_size);
+        }
+    }
+    return rc;
+}
+
+/* Gives the reader a moment for the pending round, and commits what it has taken. */
+static int commit_now(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+{
+    const int rc = paced_output_deliver(&c->output, STALL_MS)
+                       ? flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, error, error_size)
+                       : 0;
+    return rc != 0 ? rc : commit_taken(c, consumer, error, error_size);
+}
+
+/* Commits at most once per second. Only records that stdout has taken are committed, so the others are read
+ * again. */
 static void commit_periodically(struct consume *c, struct flotilla_consumer *consumer)
 {
     if (c->group == NULL || cli_now_ns() - c->committed_ns < COMMIT_EVERY_NS ||
-        atomic_load(&c->is_committing) || !flush_output(c)) {
+        atomic_load(&c->is_committing)) {
         return;
     }
+    if (paced_output_deliver(&c->output, POLL_MS)) {
+        atomic_store(&c->is_committing, true);
+        if (flotilla_consumer_commit_async(consumer, on_committed, c, NULL, 0) != 0) {
+            atomic_store(&c->is_committing, false);
+        }
+    } else {
+        commit_taken(c, consumer, NULL, 0);
+    }
     c->committed_ns = cli_now_ns();
-    atomic_store(&c->is_committing, true);
-    if (flotilla_consumer_commit_async(consumer, on_committed, c, NULL, 0) != 0) {
-        atomic_store(&c->is_committing, false);
-    }
 }
 
-/* Continues a long record. Returns true if it is complete. */
-static bool continue_output(struct consume *c, int timeout_ms)
+/* Waits until stdout has taken the round, and commits meanwhile. Returns false if the current record must
+ * stay unread. */
+static bool await_round(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch)
 {
-    if (c->output_errno == 0) {
-        c->output_errno = paced_output_continue(&c->output, timeout_ms);
-    }
-    return c->output.unwritten == 0;
-}
-
-/* Commits while stdout is full. Returns false if the current record must stay unread. */
-static bool may_keep_waiting(struct consume *c, struct flotilla_consumer *consumer,
-                             struct flotilla_batch *batch)
-{
-    commit_periodically(c, consumer);
-    flotilla_batch_put_back(batch);
-    return c->output_errno == 0 && interrupt_count() == 0 && flotilla_batch_next(batch) != NULL;
-}
-
-/* Prints a group's record. Returns false if it must stay unread. If stdout has stalled within it, read_all
- * completes the line, and the record is read again. */
-static bool print_paced(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
-                        const struct flotilla_record *record)
-{
-    while (!continue_output(c, POLL_MS)) {
-        if (!may_keep_waiting(c, consumer, batch)) {
-            return false;
-        }
-    }
-    print_record(c, paced_output_format(&c->output), record);
-    while (!paced_output_fits_buffer(&c->output) &&
-           !(flush_output(c) && paced_output_await_space(&c->output, POLL_MS))) {
-        if (!may_keep_waiting(c, consumer, batch)) {
-            return false;
-        }
-    }
-    paced_output_start(&c->output);
-    c->printed++;
-    while (!continue_output(c, STALL_MS)) {
-        if (!may_keep_waiting(c, consumer, batch)) {
+    while (!paced_output_deliver(&c->output, POLL_MS)) {
+        commit_periodically(c, consumer);
+        flotilla_batch_put_back(batch);
+        if (c->output.error != 0 || interrupt_count() > 0 || flotilla_batch_next(batch) == NULL) {
             return false;
         }
     }
     return true;
 }
 
-/* Prints a record if it is selected. Returns false if it must stay unread. */
-static bool take_record(struct consume *c, struct flotilla_consumer *consumer, struct flotilla_batch *batch,
-                        const struct flotilla_record *record)
+/* Prints a group's record if it is selected. Returns false if it must stay unread. */
+static bool take_for_group(struct consume *c, struct flotilla_consumer *consumer,
+                           struct flotilla_batch *batch, struct assigned_partition *p,
+                           const struct flotilla_record *record)
 {
     commit_periodically(c, consumer);
-    if (!is_selected(c, record)) {
-        return c->output_errno == 0 && c->filtering.failure.code == 0;
-    }
-    if (c->group == NULL) {
-        print_record(c, stdout, record);
-        c->printed++;
-    } else if (!print_paced(c, consumer, batch, record)) {
+    if (c->output.is_writing && !await_round(c, consumer, batch)) {
         return false;
     }
+    const bool is_printed = p->is_put_back && p->printed_end == record->offset + 1;
+    p->is_put_back = false;
+    if (is_printed || !is_selected(c, record)) {
+        return c->filtering.failure.code == 0;
+    }
+    if (p->round < c->output.taken) {
+        p->earlier_end = p->printed_end;
+    }
+    p->round = c->output.taken;
+    p->printed_end = record->offset + 1;
+    print_record(c, paced_output_add(&c->output), record);
+    c->printed++;
     /* A pending commit may include this record as soon as the next one is requested. */
-    return (!atomic_load(&c->is_committing) && !ferror(stdout)) || flush_output(c);
+    if (paced_output_is_full(&c->output) || atomic_load(&c->is_committing)) {
+        p->is_put_back = !await_round(c, consumer, batch);
+    }
+    return !p->is_put_back;
+}
+
+static bool take_alone(struct consume *c, const struct flotilla_record *record)
+{
+    if (is_selected(c, record)) {
+        print_record(c, stdout, record);
+        c->printed++;
+    }
+    return !ferror(stdout) && c->filtering.failure.code == 0;
 }
 
 /* A member ends a batch's turn with each commit, so that a slow reader of stdout does not keep the other
@@ -263,10 +281,13 @@ static void print_batch(struct consume *c, struct flotilla_consumer *consumer, s
 {
     const struct flotilla_record *record;
     const uint64_t turn_ns = c->committed_ns;
+    const char *topic = flotilla_batch_topic(batch);
+    struct assigned_partition *p = assignment_find(&c->assignment, topic, flotilla_batch_partition(batch));
     errno = 0;
     while (!reached_count(c) && interrupt_count() == 0 && c->committed_ns == turn_ns &&
            (record = flotilla_batch_next(batch)) != NULL) {
-        if (!take_record(c, consumer, batch, record)) {
+        if (c->group != NULL ? !take_for_group(c, consumer, batch, p, record)
+                             : !take_alone(c, record)) {
             flotilla_batch_put_back(batch);
             break;
         }
@@ -307,21 +328,13 @@ static int poll_failed(const struct consume *c, struct flotilla_consumer *consum
     return cli_failed(c->command, c->target, status, error);
 }
 
-/* Returns true if stdout is a pipe whose reader has exited. This lets `consume | head -n 1` end on an idle
- * topic, where no write would fail. */
-static bool reader_is_gone(void)
-{
-    struct pollfd out = {.fd = STDOUT_FILENO};
-    return poll(&out, 1, 0) == 1 && (out.revents & POLLERR) != 0;
-}
-
 /* Returns the exit status for a failed write. A closed pipe is the normal end of `consume | head`. */
 static int output_failed(const struct consume *c)
 {
-    if (c->output_errno == EPIPE) {
+    if (c->output.error == EPIPE) {
         return CLI_OK;
     }
-    cli_error(c->command, "cannot write to standard output: %s", strerror(c->output_errno));
+    cli_error(c->command, "cannot write to standard output: %s", strerror(c->output.error));
     return CLI_FAILED;
 }
 
@@ -331,7 +344,7 @@ static int final_commit(struct consume *c, struct flotilla_consumer *consumer, i
     if (c->group == NULL) {
         return status;
     }
-    int rc = flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, error, sizeof(error));
+    int rc = commit_now(c, consumer, error, sizeof(error));
     if (rc != 0) {
         cli_error(c->command,
                   "cannot commit the offsets of group %s, so it will read the last records again: %s",
@@ -429,18 +442,21 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
     int status = CLI_OK;
     uint64_t active_ns = cli_now_ns();
     c->committed_ns = active_ns;
-    while (status == CLI_OK && interrupt_count() == 0 &&
-           !(is_done = reached_count(c) || all_read(c, consumer))) {
+    while (status == CLI_OK && interrupt_count() == 0 && c->output.error == 0) {
         struct flotilla_batch *batch;
         char error[ERROR_SIZE];
-        continue_output(c, 0);
+        if ((is_done =
+                 (reached_count(c) || all_read(c, consumer)) && paced_output_deliver(&c->output, POLL_MS))) {
+            break;
+        }
         /* A poll would rejoin the group, and take partitions from members that can print them. */
-        if (c->joins && !output_is_ready(0) && waits_for_group(c, consumer)) {
-            output_is_ready(POLL_MS);
+        if (c->joins && c->output.is_writing && !paced_output_deliver(&c->output, POLL_MS) &&
+            waits_for_group(c, consumer)) {
             active_ns = cli_now_ns();
             continue;
         }
-        int polled = flotilla_consumer_poll(consumer, POLL_MS, &batch, error, sizeof(error));
+        int polled = flotilla_consumer_poll(consumer, c->output.pending > 0 ? 0 : POLL_MS, &batch, error,
+                                            sizeof(error));
         if (batch != NULL) {
             print_batch(c, consumer, batch);
             assignment_set_at_end(&c->assignment, flotilla_batch_topic(batch),
@@ -450,27 +466,29 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
             active_ns = cli_now_ns();
         } else if (polled != FLOTILLA_ERR_TIMED_OUT) {
             status = poll_failed(c, consumer, polled, error);
-        } else if (reader_is_gone()) {
-            c->output_errno = EPIPE;
+        } else if (c->output.pending > 0) {
+            paced_output_deliver(&c->output, POLL_MS);
+            active_ns = cli_now_ns();
         } else {
+            paced_output_check_reader(&c->output);
             status = check_idle_timeout(c, consumer, &active_ns);
-        }
-        if (c->output_errno != 0) {
-            return output_failed(c);
         }
         commit_periodically(c, consumer);
     }
     status = final_commit(c, consumer, status);
+    if (c->output.error != 0 && status == CLI_OK) {
+        return output_failed(c);
+    }
     return is_done ? status : check_interrupted(c, status);
 }
 
-/* Commits before partitions are revoked, unless a write to stdout has failed, and updates the assignment. */
+/* Commits before partitions are revoked, and updates the assignment. */
 static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum flotilla_rebalance event,
                          const struct flotilla_partition *const *partitions, size_t count)
 {
     struct consume *c = data;
-    if (event == FLOTILLA_REVOKED && c->output_errno == 0) {
-        flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, NULL, 0);
+    if (event == FLOTILLA_REVOKED && !c->is_leaving) {
+        commit_now(c, consumer, NULL, 0);
     }
     for (size_t i = 0; i < count; i++) {
         if (event == FLOTILLA_ASSIGNED) {
@@ -561,6 +579,7 @@ static int consume(struct consume *c, struct flotilla_options *options)
     if (c->client == NULL) {
         return CLI_USAGE;
     }
+    paced_output_open(&c->output);
     decoding_init(&c->decoding, c->decoding_options, c->target, c->client);
     filtering_init(&c->filtering, c->target, c->client);
     decoding_init(&c->search_decoding,
@@ -587,9 +606,6 @@ static int consume(struct consume *c, struct flotilla_options *options)
         status = rc == 0 ? read_all(c, consumer) : cli_failed(c->command, c->target, rc, error.message);
         c->is_leaving = true;
         flotilla_consumer_destroy(consumer);
-        while (c->output_errno == 0 && !continue_output(c, POLL_MS)) {
-            status = c->output_errno != 0 ? output_failed(c) : status;
-        }
     }
     if (status == CLI_OK && c->filtering.failure.code != 0) {
         status = cli_failed(c->command, c->target, c->filtering.failure.code, c->filtering.failure.message);
@@ -748,6 +764,7 @@ const struct cli_command consume_commands[] = {
         .name = "consume",
         .arguments = "TOPIC...",
         .summary = "Read records from topics and print them",
+        .notes = "With --group, a record is settled by committing its offset.\n" PACED_OUTPUT_HELP,
         .common = "from group exit-at-end last count search format json",
         .examples = "  flotilla consume order.created --from beginning --exit-at-end\n"
                     "  flotilla consume order.created --group email      # run it in several terminals to "
