@@ -358,6 +358,11 @@ int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *to
     return progress_of(consumer, topic, partition).lag;
 }
 
+int64_t flotilla_consumer_missed(struct flotilla_consumer *consumer)
+{
+    return client_check_process(consumer->client, NULL, 0) == 0 ? inbox_missed(consumer->inbox) : -1;
+}
+
 int64_t flotilla_consumer_committed(struct flotilla_consumer *consumer, const char *topic, int32_t partition)
 {
     return progress_of(consumer, topic, partition).committed;

@@ -640,6 +640,10 @@ int64_t flotilla_consumer_high_watermark(struct flotilla_consumer *consumer, con
 /* Returns the high watermark minus the position: the committed records that the application has not
  * received. Offsets that were skipped after a restore or a recovery do not count. */
 int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
+/* Returns the number of records that this consumer has missed in all partitions, because retention or a trim
+ * overtook it and offset.reset moved it on. The log callback gets the warning "missed records" for each case.
+ * To stop at such a gap instead, set offset.reset=error. */
+int64_t flotilla_consumer_missed(struct flotilla_consumer *consumer);
 /* Waits until this consumer has processed every record of the partition before `offset`, or returns
  * FLOTILLA_ERR_TIMED_OUT. Another thread must poll meanwhile. To read your own writes, pass a delivery
  * report's offset plus one. */

@@ -10,6 +10,8 @@ static const struct {
 } waits[] = {
     {"waiting for the bucket", "; `flotilla cluster status` gives the details"},
     {"waiting for the primary", ""},
+    {"missed records", "; raise the topic's retention, or consume faster"},
+    {"log truncated", ""},
 };
 
 /* Runs on the library's thread. */

@@ -585,18 +585,38 @@ static int64_t position_of(const struct inbox_partition *p)
     return TAILQ_EMPTY(&p->unfinished) ? p->position : TAILQ_FIRST(&p->unfinished)->first_offset;
 }
 
+/* Returns the number of offsets from `from` to before `to` that are not skipped. */
+static int64_t distance(const struct inbox_partition *p, int64_t from, int64_t to)
+{
+    int64_t count = max_i64(to - from, 0);
+    for (size_t i = 0; i < sizeof(p->skips) / sizeof(p->skips[0]); i++) {
+        int64_t first = max_i64(p->skips[i][0], from), end = min_i64(p->skips[i][1], to);
+        if (first < end)
+            count -= min_i64(end - first, count);
+    }
+    return count;
+}
+
 static int64_t lag_of(const struct inbox_partition *p)
 {
-    if (p->position < 0 || p->high_watermark < 0)
-        return -1;
-    int64_t lag = max_i64(p->high_watermark - position_of(p), 0);
-    for (size_t i = 0; i < sizeof(p->skips) / sizeof(p->skips[0]); i++) {
-        int64_t first = max_i64(p->skips[i][0], position_of(p)),
-                end = min_i64(p->skips[i][1], p->high_watermark);
-        if (first < end)
-            lag -= min_i64(end - first, lag);
-    }
-    return lag;
+    return p->position < 0 || p->high_watermark < 0 ? -1 : distance(p, position_of(p), p->high_watermark);
+}
+
+int64_t inbox_add_missed(struct inbox *inbox, struct inbox_partition *p, int64_t first, int64_t end)
+{
+    pthread_mutex_lock(&inbox->lock);
+    const int64_t count = distance(p, first, end);
+    inbox->missed += count;
+    pthread_mutex_unlock(&inbox->lock);
+    return count;
+}
+
+int64_t inbox_missed(struct inbox *inbox)
+{
+    pthread_mutex_lock(&inbox->lock);
+    const int64_t count = inbox->missed;
+    pthread_mutex_unlock(&inbox->lock);
+    return count;
 }
 
 bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress)

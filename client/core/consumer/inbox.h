@@ -184,6 +184,10 @@ bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool pau
 /* [io] Replaces the skipped offsets. `bounds` has the first offset and the end of each run, in ascending
  * order. */
 void inbox_set_skips(struct inbox *inbox, struct inbox_partition *p, const int64_t *bounds, size_t runs);
+/* [io] Counts the offsets from `first` to before `end` as missed, without the skipped ones. Returns their
+ * number. */
+int64_t inbox_add_missed(struct inbox *inbox, struct inbox_partition *p, int64_t first, int64_t end);
+int64_t inbox_missed(struct inbox *inbox); /* [app] Returns their sum over all partitions. */
 struct inbox_progress {
     int64_t position; /* Each field is -1 if its value is not known. */
     int64_t high_watermark;

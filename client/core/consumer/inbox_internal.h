@@ -54,6 +54,7 @@ enum inbox_loss {
 };
 
 struct inbox {
+    int64_t missed; /* See inbox_missed. */
     struct inbox_hooks hooks;
     atomic_ullong interrupts; /* Counts, from 1, the changes that may cut a batch. Written with the lock. */
     atomic_bool was_polled;   /* The application was active since the last inbox_was_polled. */

@@ -156,12 +156,27 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
 
 /* ---- finding the start offset ---- */
 
+/* Reports the records that offset.reset passes on the way to `offset`. The next commit passes them too, even
+ * if no record follows, so that the group is told once. */
+static void partition_pass_missed(struct core_consumer_partition *p, int64_t offset)
+{
+    const int64_t count = inbox_add_missed(p->consumer->inbox, p->shared, p->position, offset);
+    if (count > 0)
+        core_log(core_of(p), FLOTILLA_LOG_WARNING,
+                 "msg=\"missed records\" partition=%s/%u count=%lld from=%lld to=%lld "
+                 "reason=\"retention or a trim has overtaken the consumer\"",
+                 p->topic->name, p->index, (long long)count, (long long)p->position, (long long)offset);
+    inbox_push_hole(p->consumer->inbox, p->shared, p->position, offset);
+}
+
 static void partition_found(struct core_consumer_partition *p, int64_t offset)
 {
     /* A leader with a full disk may delete records early, while the next leader still has them. The new log
      * start offset may then be below the position, which must not move backwards. */
     if (p->is_before_log_start && offset < p->position)
         offset = p->position;
+    if (p->is_before_log_start && offset > p->position)
+        partition_pass_missed(p, offset);
     p->is_before_log_start = false;
     /* The inbox is reset only when reading starts. If offset.reset is applied later, the queued batches
      * remain valid. */

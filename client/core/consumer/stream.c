@@ -145,6 +145,8 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
         core_endpoint_fail(e, ERR_PROTOCOL, "malformed subscribe response");
         return;
     }
+    if (m->n_skips > 0 || m->status == NULL || m->status->error == 0)
+        inbox_set_skips(p->consumer->inbox, p->shared, m->skips, m->n_skips / 2);
     if (m->status != NULL && m->status->error != 0) {
         core_consumer_stream_end(p, false);
         p->state = CONSUMER_SUBSCRIBING;
@@ -157,7 +159,6 @@ void core_consumer_on_subscribe(struct core *core, struct core_request *request,
     p->access_error = 0;
     core_log(core, FLOTILLA_LOG_DEBUG, "msg=subscribed partition=%s/%u node=%u offset=%lld", p->topic->name,
              p->index, e->node_id, (long long)p->position);
-    inbox_set_skips(p->consumer->inbox, p->shared, m->skips, m->n_skips / 2);
     if (m->high_watermark >= p->high_watermark)
         partition_set_high_watermark(p, m->high_watermark);
     partition_report_end(p);
