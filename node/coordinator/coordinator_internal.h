@@ -2,6 +2,7 @@
 #ifndef COORDINATOR_COORDINATOR_INTERNAL_H
 #define COORDINATOR_COORDINATOR_INTERNAL_H
 
+#include "node/coordinator/missed_records.h"
 #include "node/coordinator/state.h"
 
 enum { GROUPS_METRICS = 7, GROUPS_GAUGES = 3 };
@@ -18,6 +19,8 @@ struct groups {
     unsigned log_lines, log_suppressed;
     rebalance_observer rebalanced; /* May be NULL. */
     void *rebalanced_data;
+    missed_observer missed; /* May be NULL. */
+    void *missed_data;
 };
 
 struct group_coordinator {

@@ -30,6 +30,7 @@ static void destroy(void *data)
     struct group_state *state = data;
     coordinator_stop(state);
     restored_stop(state);
+    missed_records_detach(state);
     outbox_close(&state->outbox);
     while (!list_empty(&state->commits)) /* These commits complete after the state is freed. */
         list_remove(list_first(&state->commits));
@@ -60,6 +61,8 @@ static const ProtobufCMessageDescriptor *value_descriptor(Flotilla__GroupRecord 
         return &flotilla__classic_value__descriptor;
     case FLOTILLA__GROUP_RECORD__GROUP_RECORD_RESTORED:
         return &flotilla__restored_value__descriptor;
+    case FLOTILLA__GROUP_RECORD__GROUP_RECORD_MISSED:
+        return &flotilla__missed_value__descriptor;
     default:
         return NULL;
     }
@@ -105,6 +108,8 @@ static void apply_record(struct group_state *state, const struct record *record,
         return;
     if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_OFFSET)
         offsets_table_set(state->offsets, key, (const Flotilla__OffsetValue *)unpacked.value);
+    else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_MISSED)
+        offsets_table_set_missed(state->offsets, key, (const Flotilla__MissedValue *)unpacked.value);
     else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC)
         (void)classic_table_apply(&state->classic, key->group, record->value, record->value_size);
     else if (key->record == FLOTILLA__GROUP_RECORD__GROUP_RECORD_RESTORED)
@@ -269,6 +274,7 @@ static struct offset_commit commit_of(const struct offsets_entry *entry)
         .metadata = entry->metadata,
         .metadata_size = entry->metadata_size,
         .commit_time_ms = entry->commit_time_ms,
+        .missed = entry->missed.records,
     };
     memcpy(commit.topic_id, entry->topic_id, TOPIC_ID_SIZE);
     return commit;

@@ -15,11 +15,15 @@ struct group_state {
     struct group_table groups;
     struct classic_table classic;
     struct outbox outbox;
-    struct list commits;                 /* Offset commits that are in the outbox or being replicated. */
+    struct list commits;                   /* Offset commits that are in the outbox or being replicated. */
     struct group_coordinator *coordinator; /* NULL unless this replica is a ready leader. */
-    int64_t history;                     /* The members belong to this history; see restored.c. */
-    struct history_write *history_write; /* NULL unless the leader is storing a new history. */
+    int64_t history;                       /* The members belong to this history; see restored.c. */
+    struct history_write *history_write;   /* NULL unless the leader is storing a new history. */
+    struct missed_write *missed_writes;    /* Hash table of those in flight; see missed_records.c. */
 };
+
+/* Lets the writes of missed_records.c complete after the state is freed. */
+void missed_records_detach(struct group_state *state);
 
 /* These four functions are defined in restored.c. The first returns true if the members belong to the
  * cluster's history. Otherwise it starts to remove them, and the coordinator must not start yet. */

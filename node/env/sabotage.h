@@ -140,6 +140,8 @@
     X(OLD_MESSAGE_KEPT, "the alert on an old message stays after the message has gone")                      \
     X(BACKLOG_PARTIAL, "the alert on a backlog counts only the partitions of one leader")                    \
     X(BACKLOG_OVERCOUNTED, "the alert on a backlog counts the partitions of its leader twice")               \
+    X(MISSED_UNCOUNTED, "a group that stays behind the log start offset counts no missed records")           \
+    X(OVERTAKING_UNNOTED, "a leader forgets the reads that it has rejected below the log start offset")      \
     X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
     X(EVENT_REWRITTEN, "a new leader of __events forgets which events of the cluster the topic has")         \
     X(EVENT_BLAMES_PEERS, "a node that is cut off records that the other nodes have left")                   \

@@ -10,9 +10,10 @@
 enum { WARNING, ERROR };
 enum { ADVICE_SIZE = 4096 }; /* Exceeds every advice, even with the longest names in its commands. */
 
-#define DISK_RUNBOOK    "how-to/troubleshoot.md#the-disk-is-full"
-#define RENEWAL_RUNBOOK "how-to/certificates.md#renew-a-certificate"
-#define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
+#define DISK_RUNBOOK      "how-to/troubleshoot.md#the-disk-is-full"
+#define RENEWAL_RUNBOOK   "how-to/certificates.md#renew-a-certificate"
+#define RETENTION_RUNBOOK "reference/alerts.md#retention-overtakes-a-reader"
+#define UPGRADE_RUNBOOK   "how-to/upgrade.md#upgrade-the-cluster"
 
 /* The words NODE, QUEUE and GROUP in a command stand for the subject of the alert; see set_advice. */
 static const struct alert_rule rules[] = {
@@ -73,6 +74,18 @@ static const struct alert_rule rules[] = {
     {"group_stalled", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-group-commits-nothing",
      "Find the consumer with `flotilla group describe GROUP`, and read its log or restart it. If the alert "
      "names a producer, find its id with `flotilla transaction list`, and abort that transaction."},
+    {"group_near_retention", ALERT_ON_GROUP, WARNING, 0, 10000, RETENTION_RUNBOOK,
+     "Start or add consumers, or raise the retention of the topics that `flotilla group describe GROUP` "
+     "shows. "
+     "If the group is abandoned, run `flotilla group delete GROUP`."},
+    {"group_overtaken", ALERT_ON_GROUP, ERROR, 0, 10000, RETENTION_RUNBOOK,
+     "Find the partitions with `flotilla group describe GROUP`. Start or add consumers, and raise the "
+     "topic's "
+     "retention. If the group is abandoned, run `flotilla group delete GROUP`."},
+    {"queue_near_retention", ALERT_ON_QUEUE, WARNING, 0, 10000, RETENTION_RUNBOOK,
+     "Start or add consumers, or raise the retention of the topic that `flotilla queue describe QUEUE` "
+     "shows. "
+     "Delete the queue if it is abandoned."},
     {"breaker_tripped", ALERT_ON_QUEUE, ERROR, 0, 5000, "how-to/work-queue.md#retries-and-dead-letters",
      "Read the errors with `flotilla queue dead list QUEUE`, fix the consumers, and run `flotilla queue "
      "resume QUEUE`."},

@@ -4,6 +4,8 @@
 #include "node/config/config.h"
 #include "node/coordinator/coordinator.h"
 #include "node/env/limit_usage.h"
+#include "node/monitor/retention_watch.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/removal.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
@@ -53,6 +55,11 @@ struct lag_watermark {
     struct lag_range_key key;
     int64_t start, end; /* See measure_range. `end` is -1 if they are unknown. */
     struct offset_set skips;
+    int64_t endangered_end; /* For these two, see overtaking.h. */
+    struct bytes overtakings;
+    uint64_t reported_generation; /* The refresh that has asked for them, and two cluster times around the
+                                     report. */
+    int64_t reported_ms, received_ms;
     struct fetch_origin origin; /* That of the client, on the leader. */
     uint32_t source;            /* The partition's live leader, or 0. */
     uint64_t generation;        /* Last refresh that needed this watermark. */
@@ -64,6 +71,8 @@ struct lag_series {
     const struct lag_watermark *watermark;
     int64_t committed; /* As in struct group_position. */
     struct stall_watch stall;
+    struct retention_watch retention;
+    struct metric *missed_metric;       /* NULL until the group has missed a record. */
     int64_t unsettled_start, unsettled; /* A share group's last known range. `unsettled` is -1 before that. */
     uint64_t member;                    /* As in struct position_owner. */
     struct fetch_origin origin;         /* That of this member, over all earlier refreshes. */
@@ -129,6 +138,17 @@ static const struct offset_set *skips_of(const struct service *s, struct lag_ran
     return key.queue_id == 0 ? partition_skips(find_led_replica(s, key.raft_group_id)) : &none;
 }
 
+/* Returns the endangered end, and appends the overtakings, of a range that measure_range has found. A queue's
+ * leader watches its retention itself. */
+static int64_t measure_retention(const struct service *s, struct lag_range_key key, struct bytes *overtakings)
+{
+    if (key.queue_id != 0 || key.client != 0)
+        return 0;
+    const struct partition *p = find_led_replica(s, key.raft_group_id);
+    overtakings_encode(p, overtakings);
+    return partition_endangered_end(p, false);
+}
+
 static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
                                                   const struct group_position *position)
 {
@@ -152,10 +172,15 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
         return w;
     w->origin = fetch_origins_find(lag->service->fetch_origins, key.client, key.raft_group_id);
     offset_set_clear(&w->skips);
-    if (measure_range(s, key, &w->start, &w->end))
-        offset_set_copy(&w->skips, skips_of(s, key));
-    else
+    if (!measure_range(s, key, &w->start, &w->end)) {
         w->end = -1;
+        return w;
+    }
+    offset_set_copy(&w->skips, skips_of(s, key));
+    bytes_clear(&w->overtakings);
+    w->endangered_end = measure_retention(s, key, &w->overtakings);
+    w->reported_generation = lag->generation;
+    w->reported_ms = w->received_ms = cluster_time_ms(s->cluster);
     return w;
 }
 
@@ -163,6 +188,8 @@ static const struct lag_watermark *need_watermark(struct consumer_lag *lag,
 struct lag_query {
     struct rpc_request request;
     uint32_t node_id;
+    uint64_t generation; /* The refresh that has sent it, and its cluster time. */
+    int64_t time_ms;
 };
 
 static void invalidate(struct consumer_lag *lag, uint32_t source)
@@ -176,7 +203,9 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
 {
     struct consumer_lag *lag = req->data;
     struct lag_query *q = container_of(req, struct lag_query, request);
-    uint32_t node_id = q->node_id;
+    const uint32_t node_id = q->node_id;
+    const uint64_t generation = q->generation;
+    const int64_t time_ms = q->time_ms;
     free(q);
     id_map_remove(&lag->queries, node_id);
     if (lag->queries.count == 0) { /* The last response may follow consumer_lag_stop. */
@@ -202,6 +231,13 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
         w->start = m->start_offsets[i];
         w->end = m->high_watermarks[i];
         w->origin = (struct fetch_origin){m->origins[i], m->are_initial[i] != 0};
+        w->reported_generation = generation;
+        w->reported_ms = time_ms;
+        w->received_ms = cluster_time_ms(lag->service->cluster);
+        bytes_clear(&w->overtakings);
+        w->endangered_end = m->n_endangered_ends == count ? m->endangered_ends[i] : 0;
+        if (m->n_overtakings == count && m->overtakings[i].len > 0)
+            bytes_append(&w->overtakings, m->overtakings[i].data, m->overtakings[i].len);
     }
     flotilla__watermarks_response__free_unpacked(m, NULL);
 }
@@ -224,7 +260,10 @@ static void query(struct consumer_lag *lag, uint32_t node_id)
     }
     if (m.n_group_ids > 0) {
         struct lag_query *q = memory_alloc(sizeof(*q));
-        *q = (struct lag_query){.request.data = lag, .node_id = node_id};
+        *q = (struct lag_query){.request.data = lag,
+                                .node_id = node_id,
+                                .generation = lag->generation,
+                                .time_ms = cluster_time_ms(lag->service->cluster)};
         if (rpc_request_send(lag->rpc, &q->request, node_id, RPC_REQUEST_WATERMARKS,
                              &(struct rpc_body){.header = &m.base}, QUERY_TIMEOUT_MS, on_response) == 0) {
             id_map_add(&lag->queries, node_id, q);
@@ -242,7 +281,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 {
     struct consumer_lag *lag = data;
     if (request->payload.size > 0) {
-        stalls_serve_probe(&lag->stalls, call, request);
+        probe_serve(lag->service, call, request);
         return;
     }
     Flotilla__WatermarksResponse response = FLOTILLA__WATERMARKS_RESPONSE__INIT;
@@ -258,6 +297,8 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     response.queue_ids = m->queue_ids;
     response.clients = m->clients;
     response.skips = memory_alloc((m->n_group_ids + 1) * sizeof(*response.skips));
+    response.overtakings = memory_alloc((m->n_group_ids + 1) * sizeof(*response.overtakings));
+    response.endangered_ends = memory_alloc((m->n_group_ids + 1) * sizeof(*response.endangered_ends));
     response.origins = memory_alloc((m->n_group_ids + 1) * sizeof(*response.origins));
     response.are_initial = memory_alloc((m->n_group_ids + 1) * sizeof(*response.are_initial));
     response.high_watermarks = memory_alloc((m->n_group_ids + 1) * sizeof(*response.high_watermarks));
@@ -279,6 +320,11 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
         struct bytes skips = {0};
         skips_encode(skips_of(lag->service, key), &skips);
         response.skips[response.n_skips++] = (ProtobufCBinaryData){skips.size, skips.data};
+        struct bytes overtakings = {0};
+        response.endangered_ends[response.n_endangered_ends++] =
+            measure_retention(lag->service, key, &overtakings);
+        response.overtakings[response.n_overtakings++] =
+            (ProtobufCBinaryData){overtakings.size, overtakings.data};
     }
     rpc_respond(call, 0, &(struct rpc_body){.header = &response.base});
     free(response.high_watermarks);
@@ -286,6 +332,10 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
     while (response.n_skips > 0)
         free(response.skips[--response.n_skips].data);
     free(response.skips);
+    while (response.n_overtakings > 0)
+        free(response.overtakings[--response.n_overtakings].data);
+    free(response.overtakings);
+    free(response.endangered_ends);
     free(response.origins);
     free(response.are_initial);
     flotilla__watermarks_request__free_unpacked(m, NULL);
@@ -342,6 +392,11 @@ static double read_lag(void *series)
     return lag_of(series) >= 0 ? (double)lag_of(series) : NAN;
 }
 
+static double read_missed(void *series)
+{
+    return (double)((const struct lag_series *)series)->retention.missed;
+}
+
 static double read_omitted(void *data)
 {
     return (double)((const struct consumer_lag *)data)->omitted_groups;
@@ -352,6 +407,8 @@ struct walk {
     struct consumer_lag *lag;
     unsigned budget;         /* Number of series that may still be visited. */
     size_t position_budget;  /* For group_each_position. */
+    unsigned probe_budget;   /* For retention_watch_update. */
+    bool is_stored;          /* False for stream readers, which have no committed offsets. */
     bool is_truncated;       /* True if positions of the current group were omitted. */
     struct lag_series *last; /* The current group's last series, or NULL. */
     const char *name;
@@ -379,6 +436,28 @@ static bool note_unsettled(struct lag_series *series)
     series->unsettled_start = start;
     series->unsettled = unsettled;
     return has_settled;
+}
+
+static void watch_retention(struct walk *walk, struct lag_series *series,
+                            const struct group_position *position)
+{
+    struct consumer_lag *lag = walk->lag;
+    const struct lag_watermark *w = series->watermark;
+    const struct retention_view view = {
+        {w->start, &w->skips, &w->overtakings, w->reported_ms, w->received_ms},
+        .is_current = w->reported_generation + 1 >= lag->generation,
+        w->source,
+        w->endangered_end,
+        w->end};
+    retention_watch_update(&series->retention, lag->service, walk->name, position, w->end >= 0 ? &view : NULL,
+                           &walk->probe_budget);
+    if (series->retention.missed == 0 || series->missed_metric != NULL)
+        return;
+    series->missed_metric = memory_zalloc(sizeof(*series->missed_metric));
+    metrics_add_gauge(lag->service->metrics, series->missed_metric, "flotilla_consumer_missed_records",
+                      "Records that a consumer group of this coordinator has missed, because retention or a "
+                      "trim has overtaken it. The series begins with the first one.",
+                      series->labels, read_missed, series);
 }
 
 static void visit_position(void *data, const struct group_position *position)
@@ -431,6 +510,8 @@ static void visit_position(void *data, const struct group_position *position)
                            position->queue_id != 0 ? watermark->start : next_offset_of(series),
                            watermark->end, lag_of(series), has_moved},
                        &series->stall);
+    if (walk->is_stored && position->queue_id == 0)
+        watch_retention(walk, series, position);
     memcpy(series->topic_id, position->topic->id, TOPIC_ID_SIZE);
     series->generation = lag->generation;
     series->previous = walk->last;
@@ -489,7 +570,7 @@ static void visit_reader(void *data, const char *group, const struct group_posit
 static void visit_readers(struct walk *walk)
 {
     walk->last = NULL;
-    walk->is_truncated = false;
+    walk->is_stored = walk->is_truncated = false;
     stream_readers_each_position(walk->lag->service, visit_reader, walk);
     end_group(walk);
 }
@@ -502,6 +583,10 @@ static void sweep(struct consumer_lag *lag)
         if (series->generation == lag->generation)
             continue;
         metrics_remove(&series->metric);
+        if (series->missed_metric != NULL)
+            metrics_remove(series->missed_metric);
+        free(series->missed_metric);
+        retention_watch_close(&series->retention);
         HASH_DEL(lag->series, series);
         fair_hold_close(&series->share);
         free(series->group);
@@ -513,6 +598,7 @@ static void sweep(struct consumer_lag *lag)
             continue;
         HASH_DEL(lag->watermarks, w);
         offset_set_clear(&w->skips);
+        bytes_close(&w->overtakings);
         free(w);
     }
     limit_report(lag->service->env, LIMIT_LAG_SERIES, lag, HASH_COUNT(lag->series));
@@ -524,7 +610,11 @@ static void on_refresh(struct env_timer *timer)
     const struct service *s = lag->service;
     const struct topic_meta *offsets = metadata_topic(cluster_metadata(s->cluster), OFFSETS_TOPIC);
     unsigned limit = (unsigned)limit_value(s->env, LIMIT_LAG_SERIES);
-    struct walk walk = {.lag = lag, .budget = limit, .position_budget = 10 * (size_t)limit};
+    struct walk walk = {.lag = lag,
+                        .budget = limit,
+                        .position_budget = 10 * (size_t)limit,
+                        .probe_budget = PROBES_MAX,
+                        .is_stored = true};
     lag->generation++;
     lag->omitted_groups = 0;
     lag->coordinators = 0;
@@ -581,6 +671,17 @@ uint32_t consumer_lag_each(const struct consumer_lag *lag,
             each(data, series->group, records);
     }
     return is_complete ? lag->coordinators : 0;
+}
+
+void consumer_lag_each_at_risk(const struct consumer_lag *lag,
+                               void (*each)(void *data, const char *group, int64_t missed,
+                                            int64_t endangered),
+                               void *data)
+{
+    for (const struct lag_series *s = lag->series; s != NULL; s = s->hh.next)
+        if (s->retention.is_overtaken || s->retention.endangered > 0)
+            each(data, s->group, s->retention.is_overtaken ? s->retention.missed : 0,
+                 s->retention.endangered);
 }
 
 static const struct lag_series *find_series(const struct monitor *m, const char *group, const char *topic,

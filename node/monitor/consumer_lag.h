@@ -23,7 +23,7 @@ struct consumer_lag {
     uint64_t generation;              /* Incremented at every refresh. */
     struct lag_series *series;        /* Hash table, keyed by labels. */
     struct lag_watermark *watermarks; /* Hash table, keyed by Raft group, queue and client. */
-    uint32_t coordinators; /* The partitions of __consumer_offsets that the last refresh has visited. */
+    uint32_t coordinators;   /* The partitions of __consumer_offsets that the last refresh has visited. */
     uint64_t omitted_groups; /* Read-only. */
     struct metric omitted_metric;
     struct id_map queries; /* The requests in flight, by node id. */
@@ -40,6 +40,11 @@ void consumer_lag_stop(struct consumer_lag *lag);
  * partitions of __consumer_offsets whose groups it has covered, or 0 if a lag is unknown or omitted. */
 uint32_t consumer_lag_each(const struct consumer_lag *lag,
                            void (*each)(void *data, const char *group, int64_t records), void *data);
+/* Visits each partition in which retention has overtaken a group, or is about to (retention_watch.h). */
+void consumer_lag_each_at_risk(const struct consumer_lag *lag,
+                               void (*each)(void *data, const char *group, int64_t missed,
+                                            int64_t endangered),
+                               void *data);
 
 /* Returns the monitor's instance, or NULL if `m` is NULL. */
 const struct consumer_lag *monitor_consumer_lag(const struct monitor *m);

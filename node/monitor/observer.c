@@ -11,6 +11,7 @@
 #include "node/monitor/stopped_routes.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/partition.h"
 #include "node/queue/runtime.h"
 #include "node/queue/runtime_figures.h"
@@ -51,6 +52,7 @@ enum queue_fault {
     FAULT_BREAKER = 1 << 2,
     FAULT_STATE_FULL = 1 << 3,
     FAULT_OLD_MESSAGE = 1 << 4,
+    FAULT_ENDANGERED = 1 << 5,
 };
 
 /* A queue or a consumer group. The faults of a queue are those of the partitions that this node leads. */
@@ -59,10 +61,11 @@ struct watched {
     bool is_group;
     uint64_t owner; /* Only for a route: a user_tag. */
     uint64_t backlog;
-    bool is_unknown;          /* True if `backlog` lacks a partition. */
-    uint64_t spread_queue_id; /* The queue's id if it has several logs, of which this node leads some. */
-    unsigned unknown_totals;  /* Consecutive samples without the backlog of all those logs. */
-    unsigned faults;          /* A set of enum queue_fault. */
+    bool is_unknown;            /* True if `backlog` lacks a partition. */
+    uint64_t spread_queue_id;   /* The queue's id if it has several logs, of which this node leads some. */
+    unsigned unknown_totals;    /* Consecutive samples without the backlog of all those logs. */
+    unsigned faults;            /* A set of enum queue_fault. */
+    int64_t missed, endangered; /* The records of a group; see retention_watch.h. */
     struct backlog_trend trend;
     UT_hash_handle hh;
 };
@@ -124,6 +127,29 @@ static unsigned faults_of(const struct env *env, const struct queue_meta *q, con
     return faults;
 }
 
+static bool is_near(uint64_t amount, int64_t limit)
+{
+    return limit >= 0 && (double)amount * 100 > (double)limit * ENDANGERED_PERCENT;
+}
+
+/* Returns true if the retention of an attached queue's topic is about to delete an unsettled message. */
+static bool is_endangered(const struct service *s, const struct queue_meta *q, const struct queue_figures *f)
+{
+    const struct topic_meta *topic = f->unsettled > 0 && q->settings.topic != NULL
+                                         ? metadata_topic(view_metadata(s), q->settings.topic)
+                                         : NULL;
+    const struct partition *p = topic != NULL ? broker_partition(s->broker, f->log_id) : NULL;
+    if (p == NULL || !raft_group_is_ready_leader(partition_group(p)))
+        return false;
+    /* A topic with an index enforces its limits by messages, and not by segments. */
+    const struct topic_config *c = &topic->config;
+    if (topic_config_is_indexed(c) &&
+        (is_near(f->oldest_age_ms, c->retention_ms) || is_near(f->unsettled, c->retention_messages)))
+        return true;
+    return max_i64(f->first_unsettled_offset, partition_start_offset(p)) <
+           partition_endangered_end(p, q->settings.hold && !topic_config_is_indexed(c));
+}
+
 /* The backlog includes the messages in flight, because a consumer without a prefetch limit, which is the
  * default in AMQP, falls behind without leaving any ready. Dead letters have an alert of their own. */
 static void count_queue(void *data, const struct queue_meta *q, const struct queue_figures *f)
@@ -131,6 +157,7 @@ static void count_queue(void *data, const struct queue_meta *q, const struct que
     struct observer *o = data;
     uint64_t backlog = f->is_dead_letter_queue ? 0 : f->ready + f->in_flight;
     unsigned faults = faults_of(o->service->env, q, f, env_now_ms(o->service->env));
+    faults |= is_endangered(o->service, q, f) ? FAULT_ENDANGERED : 0u;
     /* A transient queue ends with its node, so the cluster's total does not wait for it. */
     o->sample.values[SAMPLE_COVERED_QUEUE_PARTITIONS] += q->storage != QUEUE_TRANSIENT;
     o->sample.values[SAMPLE_QUEUE_READY] += f->is_dead_letter_queue ? 0 : f->ready;
@@ -182,23 +209,33 @@ static void count_group(void *data, const char *group, int64_t lag)
     o->sample.values[SAMPLE_LAG_RECORDS] += (uint64_t)lag;
 }
 
+static void count_risk(void *o, const char *group, int64_t missed, int64_t endangered)
+{
+    struct watched *w = watch(o, true, "", group);
+    w->missed += missed;
+    w->endangered += endangered;
+}
+
 static void sample_backlogs(struct observer *o)
 {
     struct watched *w, *next;
     for (w = o->watched; w != NULL; w = w->hh.next) {
         w->backlog = w->spread_queue_id = 0;
+        w->missed = w->endangered = 0;
         w->is_unknown = false;
         w->faults &= env_sabotaged(o->service->env, SABOTAGE_OLD_MESSAGE_KEPT) ? FAULT_OLD_MESSAGE : 0u;
     }
     queue_runtime_each_figures(o->service->queue_runtime, count_queue, o);
     o->sample.values[SAMPLE_COVERED_COORDINATORS] = consumer_lag_each(&o->lag, count_group, o);
+    consumer_lag_each_at_risk(&o->lag, count_risk, o);
     HASH_ITER (hh, o->watched, w, next) {
         if (w->spread_queue_id != 0)
             use_total(o, w);
         if (w->is_unknown) /* An unknown backlog neither fires nor resolves an alert. */
             continue;
         backlog_trend_add(&w->trend, w->backlog);
-        if (w->backlog == 0 && w->faults == 0 && w->spread_queue_id == 0)
+        if (w->backlog == 0 && w->faults == 0 && w->spread_queue_id == 0 && w->missed == 0 &&
+            w->endangered == 0)
             unwatch(o, w);
     }
 }
@@ -443,6 +480,9 @@ static void add_queue_faults(struct condition_list *list, const struct watched *
     if (w->faults & FAULT_LOST_MESSAGES)
         add_condition(list, "messages_lost", w,
                       "unsettled messages were deleted from the topic, or are unreadable");
+    if (w->faults & FAULT_ENDANGERED)
+        add_condition(list, "queue_near_retention", w,
+                      "the topic's retention is about to delete unsettled messages");
     if (w->faults & FAULT_BREAKER)
         add_condition(list, "breaker_tripped", w,
                       "its breaker has paused it, because too many deliveries failed");
@@ -497,6 +537,14 @@ static void list_conditions(const struct observer *o, struct condition_list *lis
     stalls_each(&o->lag.stalls, add_stall, list);
     for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
         add_queue_faults(list, w);
+        if (w->missed > 0)
+            add_condition(list, "group_overtaken", w,
+                          "it has missed %" PRId64 " record%s, because retention or a trim has overtaken it",
+                          w->missed, w->missed == 1 ? "" : "s");
+        if (w->endangered > 0)
+            add_condition(list, "group_near_retention", w,
+                          "retention is about to delete %" PRId64 " record%s that it has not committed",
+                          w->endangered, w->endangered == 1 ? "" : "s");
         if (w->trend.has_grown && w->is_group)
             add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records",
                           w->is_unknown ? w->trend.peak : w->backlog);

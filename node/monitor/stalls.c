@@ -2,10 +2,8 @@
 #include "node/monitor/stalls.h"
 #include "node/cluster/cluster.h"
 #include "node/monitor/alert_table.h"
-#include "node/rpc/rpc.h"
-#include "node/service/groups/lag.h"
-#include "proto/error.h"
-#include "proto/schema/monitor_peer.pb-c.h"
+#include "node/monitor/record_probe.h"
+#include "node/service/service.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <stdlib.h>
@@ -14,9 +12,6 @@
 enum {
     FIRST_PROBE_MS = 30000, /* A group that commits more often costs no read. */
     PROBE_INTERVAL_MS = 10000,
-    PROBE_TIMEOUT_MS = 1000,
-    PROBES_MAX = 16,
-    PROBE_BYTES_MAX = 64,
 };
 
 /* A position that waits for a commit. Its times are those of its watch. */
@@ -47,115 +42,23 @@ struct stall {
 
 /* ---- probes ---- */
 
-struct probe {
-    struct stall *stall;   /* NULL if the result is no longer needed, or if a peer needs it. */
-    struct rpc_call *call; /* The peer's request, or NULL. */
-    struct rpc_request request;
-    struct session session;
-    struct lag_call lag;
-};
-
-static void abandon_probe(struct stall *g)
+static void on_probed(struct probe **handle, const probe_result *result)
 {
-    if (g->probe != NULL)
-        g->probe->stall = NULL;
-    g->probe = NULL;
-}
-
-static void apply_result(struct stall *g, const Flotilla__Monitor__ProbeResponse *result, uint64_t now_ms)
-{
+    struct stall *g = container_of(handle, struct stall, probe);
+    if (result == NULL)
+        return;
     g->finding = result->has_record ? FOUND_RECORD : FOUND_NO_RECORD;
     g->producer_id = result->blocking_producer_id;
     if (!result->has_record)
-        g->next_probe_ms = now_ms; /* Another partition may have one. */
-}
-
-/* `result` is NULL if the probe was inconclusive. */
-static void finish_probe(struct probe *p, const Flotilla__Monitor__ProbeResponse *result)
-{
-    if (p->call != NULL)
-        rpc_respond(p->call, result != NULL ? 0 : ERR_LEADER_NOT_AVAILABLE,
-                    result != NULL ? &(struct rpc_body){.header = &result->base} : NULL);
-    if (p->stall != NULL && result != NULL)
-        apply_result(p->stall, result, env_now_ms(p->session.service->env));
-    if (p->stall != NULL)
-        p->stall->probe = NULL;
-    free(p);
-}
-
-static void on_measured(struct lag_call *lag, int status)
-{
-    Flotilla__Monitor__ProbeResponse result = FLOTILLA__MONITOR__PROBE_RESPONSE__INIT;
-    result.has_record = lag->has_record;
-    result.blocking_producer_id = lag->blocking_producer_id;
-    bool is_known = status == 0 && (lag->has_record || lag->lag_ms == 0);
-    finish_probe(container_of(lag, struct probe, lag), is_known ? &result : NULL);
-}
-
-static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
-{
-    Flotilla__Monitor__ProbeResponse *result =
-        status == 0 ? flotilla__monitor__probe_response__unpack(NULL, response->header_size, response->header)
-                    : NULL;
-    finish_probe(container_of(req, struct probe, request), result);
-    if (result != NULL)
-        flotilla__monitor__probe_response__free_unpacked(result, NULL);
-}
-
-static struct probe *create_probe(struct service *s)
-{
-    struct probe *p = memory_zalloc(sizeof(*p));
-    session_init_internal(&p->session, &s->sessions);
-    return p;
-}
-
-static void measure(struct probe *p, struct partition_id id, int64_t offset)
-{
-    p->lag = (struct lag_call){.committed_offset = offset, .may_read = true};
-    partition_call_init(&p->lag.partition, id);
-    p->lag.partition.may_wait = false;
-    service_measure_lag(&p->session, &p->lag, on_measured);
-}
-
-void stalls_serve_probe(struct stalls *all, struct rpc_call *call, const struct rpc_received *request)
-{
-    const struct slice payload = request->payload;
-    Flotilla__Monitor__ProbeRequest *m =
-        payload.size <= PROBE_BYTES_MAX
-            ? flotilla__monitor__probe_request__unpack(NULL, payload.size, payload.data)
-            : NULL;
-    if (m != NULL && m->topic_id.len == PARTITION_ID_TOPIC_SIZE) {
-        struct probe *p = create_probe(all->service);
-        p->call = call;
-        measure(p, partition_id_of(m->topic_id.data, m->partition), m->offset);
-    } else {
-        rpc_respond(call, ERR_PROTOCOL, NULL);
-    }
-    if (m != NULL)
-        flotilla__monitor__probe_request__free_unpacked(m, NULL);
+        g->next_probe_ms = 0; /* Another partition may have one. */
 }
 
 static void start_probe(struct service *s, struct stall *g)
 {
-    struct probe *p = g->probe = create_probe(s);
-    p->stall = g;
     g->probed = g->first;
     const struct stall_position *at = &g->probed.position;
     g->next_probe_ms = env_now_ms(s->env) + PROBE_INTERVAL_MS;
-    if (at->leader_id == cluster_self(s->cluster)) {
-        measure(p, at->id, at->next_offset);
-        return;
-    }
-    Flotilla__Monitor__ProbeRequest m = FLOTILLA__MONITOR__PROBE_REQUEST__INIT;
-    unsigned char packed[PROBE_BYTES_MAX];
-    m.topic_id = (ProtobufCBinaryData){PARTITION_ID_TOPIC_SIZE, g->probed.position.id.topic};
-    m.partition = at->id.index;
-    m.offset = at->next_offset;
-    struct slice payload = slice_copy(packed, flotilla__monitor__probe_request__pack(&m, packed));
-    if (rpc_request_send(s->rpc, &p->request, at->leader_id, RPC_REQUEST_WATERMARKS,
-                         &(struct rpc_body){.payload = &payload, .payload_count = 1}, PROBE_TIMEOUT_MS,
-                         on_response) != 0)
-        finish_probe(p, NULL);
+    probe_start(s, at->leader_id, at->id, at->next_offset, &g->probe, on_probed);
 }
 
 /* ---- groups ---- */
@@ -179,7 +82,7 @@ static struct stall *find_or_add(struct stalls *all, const char *name)
 
 static void remove_group(struct stalls *all, struct stall *g)
 {
-    abandon_probe(g);
+    probe_abandon(&g->probe);
     HASH_DEL(all->groups, g);
     free(g);
 }

@@ -1,9 +1,8 @@
 /* Finds the groups that commit nothing in a partition with a subscriber and a backlog. Private to the
  * monitor.
  *
- * A lag alone does not prove a backlog. A client need not commit past transaction markers, aborted records or
- * removed ones, and then keeps a lag for good. The partition's leader is therefore asked for a record (a
- * probe), which also finds an open transaction. All functions run on the event loop. */
+ * A probe (record_probe.h) confirms the backlog, and also finds an open transaction. All functions run on the
+ * event loop. */
 #ifndef MONITOR_STALLS_H
 #define MONITOR_STALLS_H
 
@@ -11,8 +10,6 @@
 #include "node/service/partition_call.h"
 
 struct alert_table;
-struct rpc_call;
-struct rpc_received;
 
 /* A position is stalled after twice its previous wait for a commit, within these limits. The lower one is
  * twice the commit interval of Kafka Connect. */
@@ -58,8 +55,6 @@ void stalls_observe(struct stalls *all, const char *group, const struct stall_po
 /* Withdraws the observations of a group in this refresh. */
 void stalls_exclude(struct stalls *all, const char *group);
 void stalls_evaluate(struct stalls *all);
-/* Responds to the probe in the payload of a peer's request, immediately or later. */
-void stalls_serve_probe(struct stalls *all, struct rpc_call *call, const struct rpc_received *request);
 
 /* Visits each stalled group. `producer_id` is that of the open transaction that blocks it, or -1. */
 void stalls_each(const struct stalls *all, void (*each)(void *data, const char *group, int64_t producer_id),

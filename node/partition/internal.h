@@ -98,6 +98,7 @@ struct partition {
     struct cleaner_replica cleaner;
     struct removals removals;
     struct offset_set skips;
+    struct noted_overtaking *deletions, *rejected_reads; /* See overtaking.c. Each may be NULL. */
     struct bytes skip_epochs;   /* The leader epoch (u32) and the first offset (u64) of each skip. */
     int32_t skipped_floor_term; /* The highest term floor that a skip has named, or 0. */
     struct lost_offsets lost_offsets;

@@ -416,6 +416,8 @@ void partition_destroy(struct partition *p)
     removals_close(p);
     give_up_close(p);
     offset_set_clear(&p->skips);
+    free(p->deletions);
+    free(p->rejected_reads);
     offset_set_clear(&p->hidden);
     offset_set_clear(&p->cleaner.erasure.garbage);
     bytes_close(&p->skip_epochs);

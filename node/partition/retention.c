@@ -23,6 +23,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
+#include "node/partition/overtaking.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include <inttypes.h>
@@ -146,6 +147,26 @@ static int64_t wanted_start(struct partition *p, int64_t oldest_ms)
     return limit > wanted ? limit : wanted;
 }
 
+static int64_t endangered_limit(int64_t limit)
+{
+    return limit < 0 ? limit : limit / 100 * ENDANGERED_PERCENT + limit % 100 * ENDANGERED_PERCENT / 100;
+}
+
+int64_t partition_endangered_end(const struct partition *p, bool is_held)
+{
+    const int64_t start = partition_start_offset(p);
+    if (p->machine != NULL || p->is_private || p->config.is_migrating || !topic_config_deletes(&p->config))
+        return start;
+    const struct log *log = raft_group_log(p->group);
+    const int64_t max_bytes = endangered_limit(p->config.retention_bytes);
+    const int64_t oldest_ms = is_held ? -1 : retention_oldest_ms(p, endangered_limit(p->config.retention_ms));
+    const int64_t held = oldest_ms >= 0 ? retention_held_offset(p) : 0;
+    if (!remote_log_is_empty(&p->tiering.log))
+        return max_i64(start, tiering_endangered_end(p, max_bytes, oldest_ms, held));
+    return max_i64(start, max_i64(log_retention_offset(log, -1, oldest_ms, held),
+                                  log_retention_offset(log, max_bytes, -1, p->high_watermark)));
+}
+
 /* Deletes the segments below `to`. Even if the log already starts there, that can free segments that have
  * only state entries. */
 static void trim(struct partition *p, int64_t to)
@@ -177,6 +198,7 @@ void retention_propose_start(struct partition *p, int64_t offset)
 void retention_apply_start(struct partition *p)
 {
     int64_t start = partition_start_offset(p);
+    overtakings_note_start(p, start);
     if (start > log_start_offset(raft_group_log(p->group))) {
         trim(p, start);
         retention_hurry(p); /* The rest waits for a snapshot. */

@@ -179,3 +179,24 @@ int64_t tiering_retention_offset(struct partition *p, int64_t max_bytes, int64_t
     search(w, excess_byte, oldest_ms);
     return offset;
 }
+
+/* A part may be large, so the blocks at which the last search has stopped refine the result. */
+int64_t tiering_endangered_end(const struct partition *p, int64_t max_bytes, int64_t oldest_ms,
+                               int64_t held_offset)
+{
+    const struct remote_expiry none = {0}, *e = p->tiering.work != NULL ? &p->tiering.work->expiry : &none;
+    const uint64_t excess_byte = excess_byte_of(p, max_bytes);
+    int64_t by_size = size_offset(p, max_bytes, excess_byte), by_age = 0;
+    if (excess_byte >= e->kept_by_size.end_byte)
+        by_size = max_i64(by_size, e->kept_by_size.end_offset);
+    if (oldest_ms < 0)
+        return by_size;
+
+    const struct remote_log *remote = &p->tiering.log;
+    for (size_t i = 0; i < remote->count && remote->parts[i].max_timestamp_ms < oldest_ms; i++)
+        by_age = remote->parts[i].end_offset;
+    if (e->kept_by_age.max_timestamp_ms < oldest_ms)
+        by_age = max_i64(by_age, e->kept_by_age.end_offset);
+    by_age = max_i64(by_age, age_offset(p, oldest_ms, held_offset));
+    return max_i64(by_size, min_i64(by_age, held_offset));
+}

@@ -43,6 +43,9 @@ uint64_t tiering_segment_ms(const struct partition *p);
  * retention_check. */
 int64_t tiering_retention_offset(struct partition *p, int64_t max_bytes, int64_t oldest_ms,
                                  int64_t held_offset);
+/* Works like tiering_retention_offset for limits below the topic's, but without a search. */
+int64_t tiering_endangered_end(const struct partition *p, int64_t max_bytes, int64_t oldest_ms,
+                               int64_t held_offset);
 
 /* ---- events ---- */
 

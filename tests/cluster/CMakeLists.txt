@@ -52,7 +52,7 @@ cluster_tests(backup LONG HEAVY FILES test_remote_storage.py test_site_loss.py)
 cluster_tests(cli FILES test_advice.py test_compaction.sh test_completion.sh test_contexts.sh test_pipe.sh test_transaction_cli.sh
               test_usage.sh)
 cluster_tests(cli LONG FILES test_apply.sh test_bench.sh test_blocked_consumer.py test_cli.sh test_dev.py test_encoded_messages.py
-              test_inspection.sh test_pipe_faults.py test_schema_cli.sh)
+              test_inspection.sh test_lost_output.py test_pipe_faults.py test_retention.py test_schema_cli.sh)
 
 cluster_tests(console LONG FILES test_console.py test_failover.py test_health.py test_local_console.py test_login.py test_map.py)
 

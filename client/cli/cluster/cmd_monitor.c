@@ -150,8 +150,8 @@ static int list_events(const struct cli_command *self, int argc, char **argv)
         {"since", 0, CLI_TEXT, &since, "TIME",
          "only the events of the last 10m, say, or from " POSITION_TIME_HELP, 0, 0},
         {"type", 0, CLI_TEXT, &type, "TYPE",
-         "node_left, node_returned, node_isolated, leaders_moved, replicas_caught_up, group_rebalanced or "
-         "alert",
+         "node_left, node_returned, node_isolated, leaders_moved, replicas_caught_up, group_rebalanced, "
+         "records_missed or alert",
          0, 0},
         {"follow", 'f', CLI_FLAG, &follows, NULL, "keep printing new events, and a summary again if it grows",
          0, 0},

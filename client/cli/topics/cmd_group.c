@@ -119,6 +119,13 @@ static void print_lag(const json_t *group)
     cli_print_table(rows, lag_columns);
     const json_t *row;
     for (size_t i = 0; (row = json_array_get(rows, i)) != NULL; i++) {
+        if (cli_member_integer(row, "missed") > 0) {
+            cli_line(stdout,
+                     "%s/%" PRId64 ": the group has missed %" PRId64
+                     " record%s, because retention or a trim has overtaken it",
+                     cli_member_text(row, "topic"), cli_member_integer(row, "partition"),
+                     cli_member_integer(row, "missed"), cli_member_integer(row, "missed") == 1 ? "" : "s");
+        }
         if (cli_member(row, "blocking_producer_id") != NULL) {
             cli_line(stdout,
                      "%s/%" PRId64 " waits for the open transaction of producer %" PRId64

@@ -9,9 +9,9 @@ const ALERTS_SHOWN = 5;
 // tests/style/test_links.py checks that every rule of node/monitor/alert.c appears here once.
 const REMEDIES = [
   { label: 'Open dead letters', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'dead' }), codes: `breaker_tripped dead_letters` },
-  { label: 'Open consumers', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'consumers' }), codes: `queue_backlog queue_old_message queue_state_full transaction_stuck` },
+  { label: 'Open consumers', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'consumers' }), codes: `queue_backlog queue_near_retention queue_old_message queue_state_full transaction_stuck` },
   { label: 'Open settings', page: ({ queue, vhost }) => link('queues', queue, { vhost, tab: 'settings' }), codes: `messages_dropped messages_lost move_blocked policy_conflict` },
-  { label: 'Open group', page: ({ group }) => link('groups', group), codes: `group_backlog group_stalled` },
+  { label: 'Open group', page: ({ group }) => link('groups', group), codes: `group_backlog group_near_retention group_overtaken group_stalled` },
   { label: 'Open exchanges', page: () => link('exchanges'), codes: `messages_unroutable` },
   { label: 'Open topics', page: () => link('topics'), codes: `disk_filling disk_low disk_full` },
   { label: 'Open quotas', page: () => link('access', '', { tab: 'quotas' }), codes: `storage_quota_reached` },

@@ -16,8 +16,8 @@ const LARGE_BACKLOG = 100;
 // The worst first. Each has its own icon, so that color is not the only sign.
 const LEVELS = { stuck: 'bad', behind: 'warn', unknown: '', healthy: 'good', exempt: '' };
 
-const STUCK_ALERTS = ['group_stalled', 'queue_state_full', 'transaction_stuck', 'move_blocked', 'breaker_tripped'];
-const BEHIND_ALERTS = ['queue_backlog', 'group_backlog', 'queue_old_message'];
+const STUCK_ALERTS = ['group_stalled', 'group_overtaken', 'queue_state_full', 'transaction_stuck', 'move_blocked', 'breaker_tripped'];
+const BEHIND_ALERTS = ['queue_backlog', 'group_backlog', 'queue_old_message', 'group_near_retention', 'queue_near_retention'];
 
 export const holdsDeadLetters = queue => queue.dead_letters_of?.length > 0;
 export const isPaused = queue => (queue.settings.paused ?? 'false') !== 'false';

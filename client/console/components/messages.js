@@ -158,7 +158,7 @@ const LiveTail = component(props => {
   return () => html`
     ${errorNote(error)}
     ${warningNote(warning)}
-    ${warningNote(missed > 0 && `The tail has missed up to ${fmt.plural(missed, 'message')} that the queue had already deleted`)}
+    ${warningNote(missed > 0 && `The tail has missed up to ${fmt.plural(missed, 'message')} that had already been deleted`)}
     <p class="muted">
       ${state()}: ${fmt.plural(total, 'new message')}${total > TAIL_MESSAGES && `, of which the newest ${TAIL_MESSAGES} are shown`}.
     </p>

@@ -55,6 +55,7 @@ const offsetTable = ({ members, partitions }) => dataTable({
   columns: 'Topic, #Partition, #Committed, #End, #Lag in records, #Lag in time, Client', ...onPage(partitions),
   cells: row => html`
     <td class="name"><a href=${link('topics', row.topic)}>${row.topic}</a> ${row.error && html`<span class="badge bad">${row.error.title}</span>`}
+      ${row.missed > 0 && html`<span class="badge bad">missed ${fmt.plural(row.missed, 'record')}</span>`}
       ${row.blocking_producer_id >= 0 && html`<span class="badge warn">open transaction of producer ${row.blocking_producer_id}</span>`}</td>
     <td class="number">${row.partition}</td>
     ${numberCell(row.committed_offset)}
@@ -103,6 +104,7 @@ const StoredGroup = component(({ name }) => {
         ${keyFigure('Members', fmt.count(data.member_count))}
         ${keyFigure('Lag in records', fmt.count(data.lag))}
         ${keyFigure('Lag in time', fmt.duration(data.lag_ms), verdict().isOld && healthTone(verdict()))}
+        ${data.missed > 0 && keyFigure('Missed records', fmt.count(data.missed), 'bad')}
         ${keyFigure('Committed', fmt.rate(group.rate(committed)))}
       </dl>
       <div class="beside">

@@ -73,6 +73,7 @@ static void on_fetched(struct api_call *call, json_t *records)
     const struct record_fetch *r = call->state;
     const struct fetch_call *fetch = &r->fetch;
     json_t *rows = api_keep(call, json_array());
+    int64_t missed = 0;
     for (unsigned i = 0; i < fetch->partition_count; i++) {
         const struct fetch_partition *p = &fetch->partitions[i];
         /* An offset after the end is no error, because this node may have lost the leadership without knowing
@@ -83,13 +84,14 @@ static void on_fetched(struct api_call *call, json_t *records)
             return;
         }
         int64_t next_offset = p->status == 0 ? p->next_offset : is_outside ? p->log_start_offset : p->offset;
+        missed += is_outside ? p->missed : 0;
         if (next_offset > p->offset)
             json_array_append_new(rows,
                                   json_pack("{sI sI sO}", "partition", (json_int_t)p->id.index, "next_offset",
                                             (json_int_t)next_offset, "records", json_array_get(records, i)));
     }
-    api_respond(call,
-                json_pack("{sO ss*}", "rows", rows, "warning", r->warning[0] != '\0' ? r->warning : NULL));
+    api_respond(call, json_pack("{sO ss* sI}", "rows", rows, "warning",
+                                r->warning[0] != '\0' ? r->warning : NULL, "missed", (json_int_t)missed));
 }
 
 static void fetch_on_leader(struct api_call *call, const struct topic_meta *topic, const struct position *p)
@@ -125,6 +127,7 @@ struct following {
     struct api_call *call;
     struct position position;
     json_t *events, *problem, *warning;
+    int64_t missed;   /* The deleted records that the position has passed. */
     unsigned pending; /* The leaders that have not responded. */
     bool is_due;      /* True once the call waits only for them. */
     struct env_timer retry;
@@ -136,8 +139,9 @@ static void respond(struct following *f)
     if (f->problem != NULL)
         api_fail_with(f->call, f->problem);
     else
-        api_respond(f->call, json_pack("{sO so sO*}", "events", f->events, "id", format_id(&f->position),
-                                       "warning", f->warning));
+        api_respond(f->call, json_pack("{sO so sO* so*}", "events", f->events, "id", format_id(&f->position),
+                                       "warning", f->warning, "missed",
+                                       f->missed > 0 ? json_integer(f->missed) : NULL));
 }
 
 static void stop_waiting(struct api_call *call)
@@ -183,6 +187,7 @@ static void on_leader_done(void *data, unsigned status, json_t *body)
     json_t *rows = json_object_get(body, "rows");
     for (size_t i = 0; i < json_array_size(rows); i++)
         add_events(f, json_array_get(rows, i));
+    f->missed += json_integer_value(json_object_get(body, "missed"));
     if (json_object_get(body, "warning") != NULL)
         f->warning = api_keep(f->call, json_incref(json_object_get(body, "warning")));
     /* After a 404, the metadata of one of the two nodes is behind. */

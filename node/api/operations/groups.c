@@ -2,6 +2,7 @@
 #include "node/api/operations/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
+#include "node/base/feature_level.h"
 #include "node/monitor/consumer_lag.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/reset.h"
@@ -60,6 +61,8 @@ static void finish_or_forward(struct group_req *req, int status)
 #define FIGURE_FIELDS                                                                                        \
     INTEGER("lag", OPTIONAL, "The sum of the partitions' lags. It is absent if one of them is unknown."),    \
         INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record. It is absent if one is unknown."), \
+        INTEGER("missed", OPTIONAL,                                                                          \
+                "The sum of the partitions' missed records. It is absent if it is unknown."),                \
         STRING("topics", OPTIONAL | LIST, "The topics in which the group has an offset or a subscriber.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, FIGURE_FIELDS, NAMED("GroupSummary")};
@@ -194,6 +197,9 @@ static const struct field progress_fields[] = {
     STRING("metadata", OPTIONAL, "The text that the client has committed with the offset."),
     INTEGER("lag", OPTIONAL, "The offsets that remain to be read, or a share group's unsettled records."),
     INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record; 0 only if there is none."),
+    INTEGER("missed", OPTIONAL,
+            "The records that the group has missed, because retention or a trim has overtaken it. "
+            "It is absent below feature level 2, and for a share group, whose queue counts them as lost."),
     INTEGER("blocking_producer_id", OPTIONAL, "The producer whose open transaction holds the next record."),
     NAMED("GroupPartition"),
 };
@@ -211,6 +217,7 @@ static const struct field group_fields[] = {
 /* Builds one row for each partition that a group uses. */
 struct collector {
     const struct session *session;
+    bool counts_missed;
     json_t *rows, *rows_by_name;
     json_t *topics;     /* Those of the member whose subscription is being read. */
     json_t *share_lags; /* See struct describing. */
@@ -221,8 +228,12 @@ struct collector {
 static struct collector collector_create(struct api_call *call)
 {
     size_t budget = 2 * view_max_partitions_per_response(call->service);
-    return (struct collector){call->session, api_keep(call, json_array()), api_keep(call, json_object()),
-                              .subscribed_budget = budget, .assigned_budget = budget};
+    return (struct collector){call->session,
+                              false,
+                              api_keep(call, json_array()),
+                              api_keep(call, json_object()),
+                              .subscribed_budget = budget,
+                              .assigned_budget = budget};
 }
 
 /* Returns NULL if `topic` is NULL or lacks the partition. */
@@ -257,6 +268,8 @@ static void add_offset(void *data, const struct offset_commit *commit)
         return;
     row_set_integer(row, "committed_offset", commit->offset);
     row_set_integer(row, "commit_time_ms", commit->commit_time_ms);
+    if (c->counts_missed)
+        row_set_integer(row, "missed", commit->missed);
     if (commit->metadata_size > 0) {
         char *text =
             memcpy(memory_zalloc(commit->metadata_size + 1), commit->metadata, commit->metadata_size);
@@ -452,6 +465,14 @@ static void respond_with_lag(struct api_call *call, json_t *rows)
     api_respond(call, result);
 }
 
+static int64_t sum_missed(const json_t *rows)
+{
+    int64_t sum = 0;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        sum += MAX(row_integer(json_array_get(rows, i), "missed"), 0);
+    return sum;
+}
+
 static void on_described(struct group_req *base, int status)
 {
     if (status != 0) {
@@ -466,7 +487,11 @@ static void on_described(struct group_req *base, int status)
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
     d->is_partial = !add_subscribed_rows(&c, &group->summary);
+    c.counts_missed = group->summary.kind != GROUP_KIND_SHARE &&
+                      metadata_feature_level(view_metadata(call->service)) >= FEATURE_LEVEL_1_1;
     group_each_offset(&d->req, add_offset, &c);
+    if (c.counts_missed)
+        row_set_integer(result, "missed", sum_missed(c.rows));
     add_initial_offsets(call->monitoring->monitor, base->group, c.rows);
     d->share_lags = c.share_lags = api_keep(call, json_array());
     if (d->req.positions != NULL)

@@ -20,6 +20,7 @@ struct offset_commit {
     const char *metadata;   /* Arbitrary bytes, not zero-terminated; may be NULL if metadata_size is 0. */
     size_t metadata_size;   /* Size in bytes. */
     int64_t commit_time_ms; /* Set only in query results. */
+    int64_t missed;         /* Likewise: the records that the group has missed (missed.h). */
     uint64_t retention_ms;  /* Keeps the offset for at least this long, also beyond offsets-retention. */
 };
 

@@ -25,6 +25,8 @@ struct entry {
     uint64_t retention_ms;
     char *metadata; /* NULL if the metadata is empty. */
     size_t metadata_size;
+    struct missed_count *missed; /* NULL until one is set. */
+    struct commit_trail *trail;
     UT_hash_handle hh;
 };
 
@@ -42,7 +44,7 @@ struct offsets_table {
 };
 
 /* Maximum size of a snapshot entry, excluding the group name and metadata. */
-enum { ENTRY_BYTES = 80 };
+enum { ENTRY_BYTES = 80, MISSED_BYTES = 48 };
 
 static size_t texts_length(const struct group_offsets *group, const struct entry *entry)
 {
@@ -59,6 +61,9 @@ static void entry_remove(struct offsets_table *t, struct group_offsets *group, s
     HASH_DEL(group->entries, entry);
     t->bytes -= ENTRY_BYTES + texts_length(group, entry);
     group->metadata_bytes -= entry->metadata_size;
+    t->bytes -= entry->missed != NULL ? MISSED_BYTES : 0;
+    free(entry->missed);
+    free(entry->trail);
     free(entry->metadata);
     free(entry);
 }
@@ -108,13 +113,10 @@ static struct entry *entry_find(const struct group_offsets *group, const struct 
     return entry;
 }
 
-static struct entry *entry_find_or_create(struct offsets_table *t, struct group_offsets *group,
-                                          const struct entry_key *key)
+static struct entry *entry_create(struct offsets_table *t, struct group_offsets *group,
+                                  const struct entry_key *key)
 {
-    struct entry *entry = entry_find(group, key);
-    if (entry != NULL)
-        return entry;
-    entry = memory_zalloc(sizeof *entry);
+    struct entry *entry = memory_zalloc(sizeof *entry);
     entry->key = *key;
     HASH_ADD(hh, group->entries, key, sizeof entry->key, entry);
     t->bytes += ENTRY_BYTES + texts_length(group, entry);
@@ -143,6 +145,15 @@ static void set_metadata(struct entry *entry, ProtobufCBinaryData metadata)
         entry->metadata = memcpy(memory_alloc(metadata.len), metadata.data, metadata.len);
 }
 
+static void extend_trail(struct entry *entry, const Flotilla__OffsetValue *value)
+{
+    if (entry->trail == NULL) {
+        entry->trail = memory_zalloc(sizeof(*entry->trail));
+        commit_trail_add(entry->trail, entry->offset, entry->commit_time_ms);
+    }
+    commit_trail_add(entry->trail, value->offset, value->commit_time_ms);
+}
+
 int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
                       const Flotilla__OffsetValue *value)
 {
@@ -157,7 +168,11 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
     if (value->metadata.len > OFFSETS_METADATA_MAX_BYTES)
         return ERR_CORRUPT;
     struct group_offsets *group = group_find_or_create(t, key->group);
-    struct entry *entry = entry_find_or_create(t, group, &entry_key);
+    struct entry *entry = entry_find(group, &entry_key);
+    if (entry == NULL)
+        entry = entry_create(t, group, &entry_key);
+    else if (entry->offset != value->offset)
+        extend_trail(entry, value);
     if (group->creator == 0)
         group->creator = value->creator;
     entry->offset = value->offset;
@@ -171,6 +186,37 @@ int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
     return 0;
 }
 
+void offsets_table_set_missed(struct offsets_table *t, const Flotilla__GroupKey *key,
+                              const Flotilla__MissedValue *value)
+{
+    const struct group_offsets *group = group_find(t, key->group);
+    if (group == NULL || key->topic_id.len != TOPIC_ID_SIZE || value == NULL || value->records < 0 ||
+        value->records > value->end || value->first < 0 || value->first > value->end || value->time_ms < 0)
+        return;
+    struct entry_key entry_key = {.partition = key->partition};
+    memcpy(entry_key.topic_id, key->topic_id.data, TOPIC_ID_SIZE);
+    struct entry *entry = entry_find(group, &entry_key);
+    if (entry == NULL)
+        return;
+    if (entry->missed == NULL) {
+        entry->missed = memory_alloc(sizeof(*entry->missed));
+        t->bytes += MISSED_BYTES;
+    }
+    *entry->missed = (struct missed_count){value->records, value->first, value->end, value->time_ms,
+                                           value->may_be_prefetched};
+}
+
+Flotilla__MissedValue offsets_missed_value(const struct missed_count *count)
+{
+    Flotilla__MissedValue value = FLOTILLA__MISSED_VALUE__INIT;
+    value.records = count->records;
+    value.first = count->first;
+    value.end = count->end;
+    value.time_ms = count->time_ms;
+    value.may_be_prefetched = count->may_be_prefetched;
+    return value;
+}
+
 static struct offsets_entry view_of(const struct entry *entry)
 {
     return (struct offsets_entry){
@@ -182,6 +228,8 @@ static struct offsets_entry view_of(const struct entry *entry)
         .metadata_size = entry->metadata_size,
         .commit_time_ms = entry->commit_time_ms,
         .retention_ms = entry->retention_ms,
+        .missed = entry->missed != NULL ? *entry->missed : (struct missed_count){0},
+        .trail = entry->trail,
     };
 }
 
@@ -313,7 +361,13 @@ static void pack_entry(struct bytes *out, const char *group, size_t group_size, 
     size_t value = number_length((uint64_t)e->offset) + number_length(sign_extended(e->leader_epoch)) +
                    bytes_length(e->metadata_size) + number_length((uint64_t)e->commit_time_ms) +
                    number_length(creator) + number_length(e->retention_ms);
-    size_t entry = bytes_length(key) + 1 + varint_length(value) + value;
+    unsigned char missed[MISSED_BYTES];
+    size_t missed_size = 0;
+    if (e->missed != NULL) {
+        const Flotilla__MissedValue m = offsets_missed_value(e->missed);
+        missed_size = flotilla__missed_value__pack(&m, missed);
+    }
+    size_t entry = bytes_length(key) + 1 + varint_length(value) + value + bytes_length(missed_size);
     unsigned char *at = bytes_extend(out, bytes_length(entry));
     at = put_length(at, 1, entry);
     at = put_length(at, 1, key);
@@ -326,7 +380,8 @@ static void pack_entry(struct bytes *out, const char *group, size_t group_size, 
     at = put_bytes(at, 3, e->metadata, e->metadata_size);
     at = put_number(at, 4, (uint64_t)e->commit_time_ms);
     at = put_number(at, 5, creator);
-    put_number(at, 6, e->retention_ms);
+    at = put_number(at, 6, e->retention_ms);
+    put_bytes(at, 3, missed, missed_size);
 }
 
 void offsets_table_pack(const struct offsets_table *t, struct bytes *out)
@@ -346,6 +401,8 @@ int offsets_table_unpack(struct offsets_table *t, Flotilla__OffsetEntry *const *
         const Flotilla__OffsetEntry *entry = entries[i];
         status = entry->key != NULL && entry->value != NULL ? offsets_table_set(t, entry->key, entry->value)
                                                             : ERR_CORRUPT;
+        if (status == 0 && entry->missed != NULL)
+            offsets_table_set_missed(t, entry->key, entry->missed);
     }
     if (status != 0)
         offsets_table_clear(t);

@@ -3,6 +3,7 @@
 #ifndef COORDINATOR_OFFSETS_OFFSETS_TABLE_H
 #define COORDINATOR_OFFSETS_OFFSETS_TABLE_H
 
+#include "node/coordinator/offsets/missed.h"
 #include "proto/bytes.h"
 #include "proto/schema/group.pb-c.h"
 #include <stdbool.h>
@@ -20,6 +21,11 @@ void offsets_table_clear(struct offsets_table *t);
 int offsets_table_set(struct offsets_table *t, const Flotilla__GroupKey *key,
                       const Flotilla__OffsetValue *value);
 
+/* Sets the count of an existing offset. Has no effect if there is none, or if the value is invalid. */
+void offsets_table_set_missed(struct offsets_table *t, const Flotilla__GroupKey *key,
+                              const Flotilla__MissedValue *value);
+Flotilla__MissedValue offsets_missed_value(const struct missed_count *count);
+
 struct offsets_entry {
     const uint8_t *topic_id; /* Points to TOPIC_ID_SIZE bytes. */
     uint32_t partition;
@@ -29,6 +35,8 @@ struct offsets_entry {
     size_t metadata_size;
     int64_t commit_time_ms;
     uint64_t retention_ms; /* As in struct offset_commit. */
+    struct missed_count missed;
+    const struct commit_trail *trail; /* NULL if this replica has not seen the offset move. */
 };
 /* Looks up one offset. Returns false if none is committed. */
 bool offsets_table_find(const struct offsets_table *t, const char *group, const uint8_t *topic_id,

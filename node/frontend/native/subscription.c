@@ -185,7 +185,7 @@ static void on_opened(void *data, int error)
     response.high_watermark = position->readable_end;
     response.log_start_offset = position->log_start_offset;
     struct bytes skips = {0};
-    if (error == 0)
+    if (error == 0 || error == ERR_OFFSET_OUT_OF_RANGE)
         OFFSET_SET_FOR_EACH (run, position->skips, 0, INT64_MAX)
             bytes_append(&skips, (int64_t[]){run.first, run.end}, 2 * sizeof(int64_t));
     response.skips = (void *)skips.data;

@@ -181,7 +181,8 @@ static void record(struct cluster_events *e, struct event_draft *d)
 
 static bool has_one_witness(const struct event_draft *d)
 {
-    return d->event.type == EVENT_TYPE(GROUP_REBALANCED) || d->event.type == EVENT_TYPE(NODE_ISOLATED) ||
+    return d->event.type == EVENT_TYPE(GROUP_REBALANCED) || d->event.type == EVENT_TYPE(RECORDS_MISSED) ||
+           d->event.type == EVENT_TYPE(NODE_ISOLATED) ||
            (d->event.type == EVENT_TYPE(NODE_RETURNED) && d->event.node == 0);
 }
 

@@ -9,7 +9,8 @@
 
 enum event_class event_class_of(Flotilla__Monitor__Event__Type type)
 {
-    if (type == EVENT_TYPE(ALERT))
+    if (type == EVENT_TYPE(ALERT) ||
+        type == EVENT_TYPE(RECORDS_MISSED)) /* Rebalances must not displace it. */
         return EVENTS_OF_ALERTS;
     return type == EVENT_TYPE(GROUP_REBALANCED) ? EVENTS_OF_GROUPS : EVENTS_OF_NODES;
 }
@@ -24,6 +25,7 @@ const char *event_type_name(unsigned type)
         [EVENT_TYPE(REPLICAS_CAUGHT_UP)] = "replicas_caught_up",
         [EVENT_TYPE(GROUP_REBALANCED)] = "group_rebalanced",
         [EVENT_TYPE(ALERT)] = "alert",
+        [EVENT_TYPE(RECORDS_MISSED)] = "records_missed",
     };
     return names[type];
 }
@@ -47,6 +49,9 @@ json_t *event_to_json(const cluster_event *e)
     if (e->type == EVENT_TYPE(ALERT)) {
         json_object_update_new(object, json_pack("{ss ss ss}", "code", e->name, "state",
                                                  e->fires ? "firing" : "resolved", "subject", e->subject));
+    } else if (e->type == EVENT_TYPE(RECORDS_MISSED)) {
+        json_object_update_new(object,
+                               json_pack("{ss sI}", "group", e->name, "records", (json_int_t)e->records));
     } else if (e->type != EVENT_TYPE(GROUP_REBALANCED)) {
         set_known(object, "partitions", e->count);
     } else if (e->name[0] != '\0') {

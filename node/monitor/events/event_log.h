@@ -19,7 +19,7 @@ typedef Flotilla__Monitor__Event cluster_event;
 enum event_class { EVENTS_OF_NODES, EVENTS_OF_GROUPS, EVENTS_OF_ALERTS, EVENT_CLASSES };
 
 enum {
-    EVENT_TYPES = EVENT_TYPE(ALERT) + 1,
+    EVENT_TYPES = EVENT_TYPE(RECORDS_MISSED) + 1,
     EVENTS_PER_SUBJECT = 32, /* A subject is a type with a node, a group or an alert's code. */
     EVENTS_PER_CLASS = 320,
     EVENTS_KEPT = EVENT_CLASSES * EVENTS_PER_CLASS,

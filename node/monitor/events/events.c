@@ -1,6 +1,7 @@
 /* The life cycle and the metrics of the log of events, and the drafts of alerts. */
 #include "node/cluster/clock/cluster_time.h"
 #include "node/coordinator/coordinator.h"
+#include "node/coordinator/missed_records.h"
 #include "node/monitor/events/internal.h"
 #include "node/service/groups/coordinators.h"
 #include "proto/node_id.h"
@@ -54,6 +55,7 @@ struct cluster_events *cluster_events_create(struct service *s, alert_confirmer 
     list_init(&e->drafts);
     hosts_start(e);
     groups_observe_rebalances(coordinators_groups(s->coordinators), rebalances_note, e);
+    groups_observe_missed(coordinators_groups(s->coordinators), missed_note, e);
 
     for (unsigned type = 0; type < EVENT_TYPES; type++) {
         char labels[48];
@@ -88,6 +90,7 @@ void cluster_events_stop(struct cluster_events *e)
 {
     e->is_stopped = true;
     groups_observe_rebalances(coordinators_groups(e->service->coordinators), NULL, NULL);
+    groups_observe_missed(coordinators_groups(e->service->coordinators), NULL, NULL);
     hosts_stop(e);
     leader_moves_close(e);
     drafts_close(e);

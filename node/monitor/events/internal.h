@@ -141,11 +141,13 @@ bool hosts_can_attribute(const struct cluster_events *e, uint32_t host_id, uint6
  * time. */
 uint64_t hosts_left_ms(const struct cluster_events *e, uint32_t host_id, uint64_t failure_ms);
 
-/* ---- leader_moves.c and rebalances.c ---- */
+/* ---- leader_moves.c, rebalances.c and missed.c ---- */
 
 void leader_moves_tick(struct cluster_events *e);
 void leader_moves_close(struct cluster_events *e);
 /* A rebalance_observer, whose data is the struct cluster_events. */
 void rebalances_note(void *data, const char *group, size_t members, uint64_t duration_ms);
+/* A missed_observer, with the same data. */
+void missed_note(void *data, const char *group, int64_t records);
 
 #endif

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/env/sabotage.h"
 #include "node/env/turn_queue.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/partition.h"
 #include "node/partition/skips.h"
 #include "node/rpc/access_order.h"
@@ -42,6 +43,8 @@ static void stop_watching(struct cursor *c)
 
 static void fail(struct cursor *c, int status)
 {
+    if (status == ERR_OFFSET_OUT_OF_RANGE && c->partition != NULL)
+        partition_note_overtaken(c->partition, c->call.session->id, c->position.next_offset);
     stop_watching(c);
     c->position.route = partition_router_route(c->call.service, c->call.raft_group_id);
     c->callbacks->failed(c->data, status);
@@ -90,15 +93,17 @@ static int start_watching(struct cursor *c)
         return status;
     c->position.readable_end = readable_end(c, partition);
     c->position.log_start_offset = partition_start_offset(partition);
-    if (partition_has_overtaken(partition, c->position.next_offset))
+    c->position.skips = partition_skips(partition);
+    if (partition_has_overtaken(partition, c->position.next_offset)) {
+        partition_note_overtaken(partition, c->call.session->id, c->position.next_offset);
         return ERR_OFFSET_OUT_OF_RANGE;
+    }
     status = partition_watch(partition, &c->watcher, on_watch);
     if (status != 0) {
         c->call.route = partition_router_route(c->call.service, c->call.raft_group_id);
         return status;
     }
     c->partition = partition;
-    c->position.skips = partition_skips(partition);
     c->observer.changed = on_access_changed;
     access_add_observer(&c->call.service->sessions, &c->observer);
     return 0;

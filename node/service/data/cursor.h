@@ -22,7 +22,7 @@ struct cursor_position {
     /* The high watermark or, with read_committed, the last stable offset at the time of the last read. */
     int64_t readable_end;
     int64_t log_start_offset;
-    const struct offset_set *skips; /* Valid only while `opened` reports a success. */
+    const struct offset_set *skips; /* Valid only while `opened` reports 0 or ERR_OFFSET_OUT_OF_RANGE. */
     struct route route;
 };
 

@@ -38,6 +38,7 @@ struct fetch_partition {
     /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, ERR_REMOTE_UNAVAILABLE, or a disk error. A
      * follower returns ERR_OFFSET_NOT_AVAILABLE for an offset that it has stored but not applied. */
     int status;
+    int64_t missed; /* With ERR_OFFSET_OUT_OF_RANGE: the deleted records from `offset` on. */
     struct route route;
     uint32_t read_replica; /* If not 0, there are no records, and the client should read from this node. */
     /* These four offsets are -1 if this node does not serve the partition. */

@@ -9,6 +9,7 @@
  * client's next fetch, finds the records. */
 #include "node/env/sabotage.h"
 #include "node/env/turn_queue.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
 #include "node/queue/log/batch_walk.h"
@@ -166,6 +167,13 @@ static void fail_item(struct fetch_item *item, int status)
 {
     if (item->partition->size_bytes > 0)
         return; /* Return the records that were read. The next fetch reports the error. */
+    struct partition *partition;
+    if (status == ERR_OFFSET_OUT_OF_RANGE && fetch_resolve(item, &partition) == 0) {
+        struct fetch_partition *p = item->partition;
+        partition_note_overtaken(partition, item->fetch->session->id, p->offset);
+        p->log_start_offset = partition_start_offset(partition);
+        p->missed = partition_count_offsets(partition, max_i64(p->offset, 0), p->log_start_offset);
+    }
     item->partition->status = status;
     if (status == ERR_REMOTE_UNAVAILABLE)
         item->fetch->bucket_failed = true;

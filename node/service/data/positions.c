@@ -3,6 +3,7 @@
 #include "node/cluster/metadata/recovery/loss.h"
 #include "node/env/turn_queue.h"
 #include "node/partition/lost_offsets.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/partition.h"
 #include "node/partition/remote_call.h"
 #include "node/partition/skips.h"
@@ -26,12 +27,14 @@ _Static_assert((int)POSITION_END == (int)OFFSET_END && (int)POSITION_START == (i
 static void on_listed(struct list_offset_req *req, int status)
 {
     struct list_offset_call *call = req->data;
-    const struct partition *partition = partition_router_replica(&call->partition);
+    struct partition *partition = partition_router_replica(&call->partition);
     call->offset = req->offset;
     if (status == 0 && call->rewind > 0 && partition == NULL)
         status = ERR_NOT_LEADER;
     else if (status == 0 && call->rewind > 0)
         call->offset = skips_move(partition_skips(partition), req->offset, -call->rewind);
+    if (status == 0 && partition != NULL)
+        partition_note_lookup(partition, call->partition.session->id, call->offset);
     call->timestamp_ms = req->timestamp_ms;
     call->end_offset = req->end_offset;
     call->leader_epoch = req->leader_epoch;

@@ -75,10 +75,12 @@ static void on_read(struct fetch_req *fetch, int status)
     if (fetch->read.n > 0) {
         int64_t time_ms = batch_time_ms(fetch->read.slices[0]);
         set_age(call, time_ms);
+        call->record_offset = (int64_t)load_be64(fetch->read.slices[0].data);
         if (partition != NULL && fetch->isolation.read_committed) /* Otherwise it may yet be aborted. */
             partition_note_time(partition, first_unread(call), time_ms);
     } else if (status == 0 && fetch->read.next_offset >= call->end_offset) {
         call->lag_ms = 0;
+        call->record_offset = call->end_offset;
     } else if (status == 0 && partition != NULL && ++lookup->reads < READS_MAX) {
         read_from(lookup, partition, fetch->read.next_offset);
         return;
@@ -99,6 +101,7 @@ static void run(struct partition_call *base, struct partition *partition)
         lag_offsets(partition_skips(partition), call->committed_offset, call->start_offset, call->end_offset);
     call->lag_ms = call->lag == 0 ? 0 : -1;
     call->has_record = false;
+    call->record_offset = 0;
     call->blocking_producer_id = -1;
     int64_t time_ms;
     bool is_known = call->lag > 0 && partition_known_time(partition, first_unread(call), &time_ms);

@@ -32,7 +32,8 @@ struct lag_call {
     /* The age of the batch that holds the oldest unread record, even one of an open transaction. It is 0 only
      * if there is none, and -1 if it is unknown. */
     int64_t lag_ms;
-    bool has_record; /* True if an unread record was found, even one without a usable time. */
+    bool has_record;       /* True if an unread record was found, even one without a usable time. */
+    int64_t record_offset; /* The offsets from the first unread one to before this one have no record. */
     /* The producer whose open transaction stops a read_committed consumer at that record, or -1. */
     int64_t blocking_producer_id;
 

@@ -416,6 +416,7 @@ def provoke_queue_alerts():
         for command in ("topic create events --partitions 1",
                         "topic create brief --partitions 1 --config retention.ms=1 --config segment.ms=1",
                         "queue create old --topic events", "queue create lossy --topic brief --hold false",
+                        "group reset overtaken --topic brief --to end",
                         "queue create hot --order key", "queue create fragile --breaker 0 --breaker-window 1",
                         "queue create full --max-length 0 --overflow reject-publish",
                         "queue create blocked --dead-letter-queue full",
@@ -443,6 +444,8 @@ def provoke_queue_alerts():
             expect(before, f"FlotillaQueue{alert}")
             if (found := selected_queues(rules[f"FlotillaQueue{alert}"], before, Samples())) != {("/", queue)}:
                 fail(f"FlotillaQueue{alert} fired for {found} instead of {queue}")
+        while not Samples().values(1, "flotilla_consumer_missed_records"):
+            time.sleep(0.05)
         with urllib.request.urlopen(f"http://127.0.0.1:{node['http_port']}/metrics") as response:
             return response.read().decode()
     finally:

@@ -180,6 +180,24 @@ def test_message_is_left_in_a_paused_queue():
         assert receive(r, "jobs", "-n", "1") == ["old"]
 
 
+def test_retention_overtakes_readers():
+    with rehearsal(*ONE) as r:
+        r.tool("topic", "create", "clicks", "-p", "1", "--config", "retention.ms=1000s")
+        r.tool("queue", "create", "jobs", "--topic", "clicks", "--hold", "false")
+        r.tool("group", "reset", "stats", "--topic", "clicks", "--to", "end")
+        r.tool("produce", "clicks", "--from-json", input=json.dumps({"value": "old", "timestamp": int(time.time() - 810) * 1000}))
+        assert "clicks" in r.follow(r.expect("group_near_retention", "raise the retention"), "flotilla group describe")
+        assert "clicks" in r.follow(r.expect("queue_near_retention", "raise the retention"), "flotilla queue describe")
+        r.tool("topic", "alter", "clicks", "--config", "retention.ms=1d")
+        r.wait_until_healthy()
+
+        assert receive(r, "jobs") == ["old"]
+        r.tool("topic", "trim", "clicks", "--before", "end", "--yes")
+        advice = r.expect("group_overtaken", "abandoned")
+        assert "missed 1 record" in r.follow(advice, "flotilla group describe")
+        r.follow(advice, "flotilla group delete", confirm=True)
+
+
 def test_consumers_are_forgotten():
     """A backlog must grow for 80 s and a group must stall for two minutes, so the three alerts share one wait."""
     with rehearsal(*ONE) as r:

@@ -165,7 +165,8 @@ static void list_alerts(struct api_call *call)
 /* ---- events ---- */
 
 #define EVENT_TYPE_NAMES                                                                                     \
-    "node_left, node_returned, node_isolated, leaders_moved, replicas_caught_up, group_rebalanced or alert"
+    "node_left, node_returned, node_isolated, leaders_moved, replicas_caught_up, group_rebalanced, "         \
+    "records_missed or alert"
 
 static const struct field events_parameters[] = {
     INTEGER_IN("since_ms", OPTIONAL, 0, INT64_MAX / 2,
@@ -189,7 +190,8 @@ static const struct field event_fields[] = {
     INTEGER("node", OPTIONAL,
             "The node that left, returned, lost leaderships or caught up, or that an alert concerns."),
     INTEGER("partitions", OPTIONAL, "The number of leaders that moved, or of replicas that caught up."),
-    STRING("group", OPTIONAL, "The consumer group that rebalanced."),
+    STRING("group", OPTIONAL, "The consumer group that rebalanced, or that missed records."),
+    INTEGER("records", OPTIONAL, "The number of records that it missed."),
     INTEGER("members", OPTIONAL, "The number of its members afterwards."),
     STRING("code", OPTIONAL, "The rule of an alert."),
     STRING("state", OPTIONAL, "firing or resolved."),
