@@ -17,6 +17,7 @@
 #include "tests/sim/migration/migration_workload.h"
 #include "tests/sim/progress/group_trial.h"
 #include "tests/sim/progress/mistake_trial.h"
+#include "tests/sim/progress/retention_trial.h"
 #include "tests/sim/protocols/protocol_workload.h"
 #include "tests/sim/queues/alert_trial.h"
 #include "tests/sim/queues/crash_trial.h"
@@ -176,6 +177,7 @@ void run_seed(const struct run_options *options, struct run_result *result)
                                                      backup_check_repair,
                                                      try_scheduler,
                                                      try_groups,
+                                                     retention_trial_run,
                                                      event_trial_run,
                                                      run_audit_events,
                                                      loss_trial_run,

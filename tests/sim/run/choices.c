@@ -313,6 +313,16 @@ bool run_has_crash_trial(const struct run *r)
     return r->options->seed % 5 == 3 && run_has_trial(r, &focus);
 }
 
+/* Returns true if the run ends with the trial of groups behind retention. It lasts a minute or two. */
+bool run_has_retention_trial(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    enum trial_focus focus;
+    if (!is_mixed(o))
+        return is_between(o->sabotage, SABOTAGE_MISSED_UNCOUNTED, SABOTAGE_OVERTAKING_UNNOTED);
+    return o->seed % 7 == 3 && run_has_trial(r, &focus) && !run_has_membership(o);
+}
+
 /* Returns true if the run ends with a trial of consumer groups. A third of those without a backup do, unless
  * a limit or a quota could delay their clients. */
 bool run_has_group_trial(const struct run_options *o)

@@ -35,6 +35,7 @@ bool run_has_protocols(const struct run_options *o);
 bool run_changes_access(const struct run_options *o);
 bool run_has_relay(const struct run_options *o);
 bool run_has_events(const struct run *r);
+bool run_has_retention_trial(const struct run *r);
 bool run_has_audit_topic(const struct run *r);
 bool run_has_alert_trial(const struct run *r);
 bool run_has_crash_trial(const struct run *r);

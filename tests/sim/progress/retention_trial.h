@@ -1,0 +1,13 @@
+/* Checks the count of the records that consumer groups miss. After the other faults, an application sends
+ * records, an operator trims them, and the consumers of two groups read some in between, while hosts are
+ * killed.
+ * - Safety: each record that was sent is read by a group or is in its count, and never both.
+ * - Progress: a group that stays behind is counted, and has an alert. */
+#ifndef SIM_PROGRESS_RETENTION_TRIAL_H
+#define SIM_PROGRESS_RETENTION_TRIAL_H
+
+struct run;
+
+void retention_trial_run(struct run *r);
+
+#endif
