@@ -34,8 +34,8 @@ void overtakings_encode(const struct partition *p, struct bytes *out);
 /* Reads the next one. Returns false at the end, or if it is malformed. */
 bool overtakings_next(struct reader *r, struct overtaking *o);
 
-/* Returns the offset below which the records are deleted or endangered. Reads no record. `is_held` is true for
- * a reader that suspends the retention by age. */
+/* Returns the offset below which the records are deleted or endangered. Reads no record. `is_held` is true
+ * for a reader that suspends the retention by age. */
 int64_t partition_endangered_end(const struct partition *p, bool is_held);
 
 /* ---- for this folder ---- */

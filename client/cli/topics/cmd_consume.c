@@ -286,8 +286,7 @@ static void print_batch(struct consume *c, struct flotilla_consumer *consumer, s
     errno = 0;
     while (!reached_count(c) && interrupt_count() == 0 && c->committed_ns == turn_ns &&
            (record = flotilla_batch_next(batch)) != NULL) {
-        if (c->group != NULL ? !take_for_group(c, consumer, batch, p, record)
-                             : !take_alone(c, record)) {
+        if (c->group != NULL ? !take_for_group(c, consumer, batch, p, record) : !take_alone(c, record)) {
             flotilla_batch_put_back(batch);
             break;
         }

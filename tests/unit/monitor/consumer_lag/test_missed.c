@@ -158,6 +158,5 @@ TEST(test_deleted_marker_is_no_missed_record)
     pass_seconds(10);
     for (uint32_t i = 0; i < NODES; i++)
         assert_int_equal(missed(groups_by_node[i]), 0);
-    test_producer_close(&producer);
     client_close(&admin);
 }
