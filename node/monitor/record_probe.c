@@ -19,7 +19,7 @@ struct probe {
     struct lag_call lag;
 };
 
-void probe_abandon(struct probe **handle)
+void probe_stop(struct probe **handle)
 {
     if (*handle != NULL)
         (*handle)->handle = NULL;

@@ -21,7 +21,7 @@ typedef Flotilla__Monitor__ProbeResponse probe_result;
 void probe_start(struct service *s, uint32_t leader_id, struct partition_id id, int64_t offset,
                  struct probe **handle, void (*cb)(struct probe **handle, const probe_result *result));
 /* Clears the handle, and prevents the callback. Has no effect if no probe is in flight. */
-void probe_abandon(struct probe **handle);
+void probe_stop(struct probe **handle);
 /* Responds to the probe in the payload of a peer's request, immediately or later. */
 void probe_serve(struct service *s, struct rpc_call *call, const struct rpc_received *request);
 

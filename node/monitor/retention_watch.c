@@ -1,11 +1,11 @@
 /* Compares the position of a group with what retention has deleted and deletes next; see retention_watch.h.
  */
 #include "node/monitor/retention_watch.h"
-#include "node/base/feature_level.h"
 #include "node/coordinator/missed_records.h"
 #include "node/env/sabotage.h"
 #include "node/partition/skips.h"
 #include "node/service/groups/group_op.h"
+#include "node/service/groups/lag.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/minmax.h"
 
@@ -93,14 +93,14 @@ void retention_watch_update(struct retention_watch *w, struct service *s, const 
     }
     const bool has_moved = w->is_observed && w->committed != p->committed;
     if (has_moved || !w->is_observed) {
-        probe_abandon(&w->probe);
+        probe_stop(&w->probe);
         w->is_probed = false;
         w->empty_end = 0;
         w->moved_ms = env_now_ms(s->env);
     }
 
     struct missed_count m = stored.count;
-    const bool is_stored = metadata_feature_level(view_metadata(s)) >= FEATURE_LEVEL_1_1;
+    const bool is_stored = groups_count_missed(s);
     if (view != NULL && view->is_current && !stored.is_changing) {
         count(w, s, p, &stored.trail, view, &m);
         if (is_stored)
@@ -118,6 +118,6 @@ void retention_watch_update(struct retention_watch *w, struct service *s, const 
 
 void retention_watch_close(struct retention_watch *w)
 {
-    probe_abandon(&w->probe);
+    probe_stop(&w->probe);
     *w = (struct retention_watch){0};
 }

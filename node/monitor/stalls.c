@@ -82,7 +82,7 @@ static struct stall *find_or_add(struct stalls *all, const char *name)
 
 static void remove_group(struct stalls *all, struct stall *g)
 {
-    probe_abandon(&g->probe);
+    probe_stop(&g->probe);
     HASH_DEL(all->groups, g);
     free(g);
 }

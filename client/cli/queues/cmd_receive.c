@@ -252,7 +252,8 @@ const struct cli_command receive_commands[] = {
         .name = "queue receive",
         .arguments = "QUEUE",
         .summary = "Take messages from a queue, print them and settle them",
-        .notes = PACED_OUTPUT_HELP "\nTo settle by the result of a command, use `flotilla queue work`.",
+        .notes = "A message that goes into a pipe is settled once the reader has taken it. A pipe\n"
+                 "cannot promise that the reader has processed it or passed it on: use `queue work`.",
         .common = "count follow timeout outcome full json",
         .examples = "  flotilla queue receive emails\n"
                     "  flotilla queue receive emails --count 0 --timeout 1s --json\n"

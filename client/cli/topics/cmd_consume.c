@@ -179,7 +179,7 @@ static void on_committed(void *data, int status, const char *message)
 
 /* Commits the records that stdout has taken, where the library's offsets cannot serve: they include a pending
  * round, and lack a record that was put back. Returns 0 or the first error. */
-static int commit_taken(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+static int commit_taken(struct consume *c, struct flotilla_consumer *consumer, struct error *error)
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < c->assignment.count; i++) {
@@ -190,19 +190,19 @@ static int commit_taken(struct consume *c, struct flotilla_consumer *consumer, c
             rc = flotilla_consumer_commit_offset(
                 consumer,
                 &FLOTILLA_INIT(flotilla_commit, .topic = p->topic, .partition = p->partition, .offset = end),
-                COMMIT_TIMEOUT_MS, error, error_size);
+                COMMIT_TIMEOUT_MS, LIBRARY_ERROR(error));
         }
     }
     return rc;
 }
 
 /* Gives the reader a moment for the pending round, and commits what it has taken. */
-static int commit_now(struct consume *c, struct flotilla_consumer *consumer, char *error, size_t error_size)
+static int commit_now(struct consume *c, struct flotilla_consumer *consumer, struct error *error)
 {
     const int rc = paced_output_deliver(&c->output, STALL_MS)
-                       ? flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, error, error_size)
+                       ? flotilla_consumer_commit(consumer, COMMIT_TIMEOUT_MS, LIBRARY_ERROR(error))
                        : 0;
-    return rc != 0 ? rc : commit_taken(c, consumer, error, error_size);
+    return rc != 0 ? rc : commit_taken(c, consumer, error);
 }
 
 /* Commits at most once per second. Only records that stdout has taken are committed, so the others are read
@@ -219,7 +219,7 @@ static void commit_periodically(struct consume *c, struct flotilla_consumer *con
             atomic_store(&c->is_committing, false);
         }
     } else {
-        commit_taken(c, consumer, NULL, 0);
+        commit_taken(c, consumer, &(struct error){0});
     }
     c->committed_ns = cli_now_ns();
 }
@@ -339,15 +339,15 @@ static int output_failed(const struct consume *c)
 
 static int final_commit(struct consume *c, struct flotilla_consumer *consumer, int status)
 {
-    char error[ERROR_SIZE] = "";
+    struct error error = {0};
     if (c->group == NULL) {
         return status;
     }
-    int rc = commit_now(c, consumer, error, sizeof(error));
+    int rc = commit_now(c, consumer, &error);
     if (rc != 0) {
         cli_error(c->command,
                   "cannot commit the offsets of group %s, so it will read the last records again: %s",
-                  c->group, error[0] != 0 ? error : flotilla_error_text(rc));
+                  c->group, error.message[0] != 0 ? error.message : flotilla_error_text(rc));
         return status == CLI_OK ? CLI_FAILED : status;
     }
     return status;
@@ -487,7 +487,7 @@ static void on_rebalance(void *data, struct flotilla_consumer *consumer, enum fl
 {
     struct consume *c = data;
     if (event == FLOTILLA_REVOKED && !c->is_leaving) {
-        commit_now(c, consumer, NULL, 0);
+        commit_now(c, consumer, &(struct error){0});
     }
     for (size_t i = 0; i < count; i++) {
         if (event == FLOTILLA_ASSIGNED) {
@@ -687,17 +687,18 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_list settings = {NULL, 0};
     struct cli_option options[] = {
         {"from", 'o', CLI_TEXT, &from, "WHERE",
-         "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with --exit-at-end; a group "
-         "resumes from its committed offsets, and without them starts at the beginning (default) or end",
+         "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with --exit-at-end or "
+         "--group; a "
+         "group resumes from its committed offsets, if any",
          0, 0},
         {"group", 'g', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
         {"search", 0, CLI_CONDITION, &c.search, "TEXT",
-         "select by text in the key, value or headers, in any case", 0, 0},
+         "select by text in key, value or headers, in any case", 0, 0},
         {"filter", 0, CLI_CONDITION, &filter, "SELECTOR", "select by key, header or JSON field", 0, 0},
         {"count", 'n', CLI_NUMBER, &c.count, "N", "exit after printing N records", 1, INT64_MAX},
-        {"last", 0, CLI_NUMBER, &c.last, "N",
-         "print the newest N records of all partitions together, and exit", 1, LAST_MAX},
+        {"last", 0, CLI_NUMBER, &c.last, "N", "print the newest N records of all partitions, and exit", 1,
+         LAST_MAX},
         {"exit-at-end", 'e', CLI_FLAG, &c.exit_at_end, NULL,
          "exit at the end of all partitions; fail if a leader is unreachable after --timeout without records",
          0, 0},
@@ -763,7 +764,8 @@ const struct cli_command consume_commands[] = {
         .name = "consume",
         .arguments = "TOPIC...",
         .summary = "Read records from topics and print them",
-        .notes = "With --group, a record is settled by committing its offset.\n" PACED_OUTPUT_HELP,
+        .notes = "With --group, a record that goes into a pipe is committed once the reader has\n"
+                 "taken it. A pipe cannot promise that it was processed or passed on.",
         .common = "from group exit-at-end last count search format json",
         .examples = "  flotilla consume order.created --from beginning --exit-at-end\n"
                     "  flotilla consume order.created --group email      # run it in several terminals to "

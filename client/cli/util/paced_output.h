@@ -16,13 +16,6 @@
 
 enum { PACED_SINGLY = 1000 };
 
-/* The `notes` of such a command. */
-#define PACED_OUTPUT_HELP                                                                                    \
-    "In a pipe, a message is settled once the reader has taken it, so `| head -n 1`\n"                       \
-    "settles one. A pipe cannot promise that the reader has processed it, or that a\n"                       \
-    "later command in the pipeline has got it. If the reader exits after more than\n"                        \
-    "1,000 messages, its last ones may arrive again."
-
 struct paced_output {
     /* Read-only. */
     size_t pending;  /* The messages of the current round. */

@@ -2,8 +2,8 @@
 #include "node/api/operations/figures.h"
 #include "node/api/operations/offsets.h"
 #include "node/api/values.h"
-#include "node/base/feature_level.h"
 #include "node/monitor/consumer_lag.h"
+#include "node/service/groups/lag.h"
 #include "node/service/groups/positions.h"
 #include "node/service/groups/reset.h"
 #include "node/service/groups/share_offsets.h"
@@ -487,8 +487,7 @@ static void on_described(struct group_req *base, int status)
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
     d->is_partial = !add_subscribed_rows(&c, &group->summary);
-    c.counts_missed = group->summary.kind != GROUP_KIND_SHARE &&
-                      metadata_feature_level(view_metadata(call->service)) >= FEATURE_LEVEL_1_1;
+    c.counts_missed = group->summary.kind != GROUP_KIND_SHARE && groups_count_missed(call->service);
     group_each_offset(&d->req, add_offset, &c);
     if (c.counts_missed)
         row_set_integer(result, "missed", sum_missed(c.rows));

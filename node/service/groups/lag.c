@@ -1,11 +1,13 @@
 /* Measures the lag in one partition; see lag.h. */
 #include "node/service/groups/lag.h"
+#include "node/base/feature_level.h"
 #include "node/env/turn_queue.h"
 #include "node/partition/known_times.h"
 #include "node/partition/partition.h"
 #include "node/partition/removal.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
+#include "node/service/metadata_view.h"
 #include "node/service/partition_router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
@@ -29,6 +31,11 @@ struct age_lookup {
 int64_t lag_offsets(const struct offset_set *skips, int64_t committed, int64_t start, int64_t end)
 {
     return end < 0 ? -1 : skips_distance(skips, max_i64(committed, start), end);
+}
+
+bool groups_count_missed(const struct service *s)
+{
+    return metadata_feature_level(view_metadata(s)) >= FEATURE_LEVEL_1_1;
 }
 
 static int64_t first_unread(const struct lag_call *call)

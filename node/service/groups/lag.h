@@ -18,6 +18,9 @@ struct offset_set;
  * (negative). */
 int64_t lag_offsets(const struct offset_set *skips, int64_t committed, int64_t start, int64_t end);
 
+/* Returns true if the cluster stores the counts of the records that its groups have missed. */
+bool groups_count_missed(const struct service *s);
+
 struct lag_call {
     ASYNC_HEADER;
 

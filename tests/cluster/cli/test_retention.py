@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """test_retention.py BUILD_DIR [CASE...]: tests what groups, queues and imports report when retention is ahead of them."""
 import json
-import subprocess
 import time
 import urllib.request
 
@@ -12,16 +11,12 @@ from support.wait import wait_until
 ONE = "--nodes", "1", "--node-option=--retention-check=200ms"
 
 
-def run(c, *words, input=""):
-    return subprocess.run(["flotilla", *words], env=c.environment, input=input, capture_output=True, text=True, timeout=60)
-
-
 def aged(count, age_s):
     return "".join(json.dumps({"value": str(n), "timestamp": int((time.time() - age_s) * 1000)}) + "\n" for n in range(count))
 
 
 def alerts(c):
-    return {(a["code"], a.get("group", a.get("queue"))) for a in json.loads(run(c, "cluster", "alerts", "--json").stdout)["items"]}
+    return {(a["code"], a.get("group", a.get("queue"))) for a in json.loads(c.tool_text("cluster", "alerts", "--json", status=None))["items"]}
 
 
 def missed(c, group):
@@ -47,8 +42,8 @@ def test_readers_are_warned_and_then_told_when_records_expire():
         assert "has missed 30 records" in c.tool("group", "describe", "slow")
         assert "group slow missed 30 records" in c.tool("cluster", "events", "--type", "records_missed")
         assert 'flotilla_consumer_missed_records{group="slow",topic="t",partition="0"} 30' in get(c, "/metrics").read().decode()
-        assert "missed records: partition=t/0 count=30" in run(c, "consume", "t", "--group", "slow", "--exit-at-end").stderr
-        assert run(c, "consume", "t", "--group", "slow", "--exit-at-end").stderr == ""
+        assert "missed records: partition=t/0 count=30" in c.tool_text("consume", "t", "--group", "slow", "--exit-at-end")
+        assert c.tool_text("consume", "t", "--group", "slow", "--exit-at-end") == ""
         assert missed(c, "slow") == 30
 
 
@@ -73,7 +68,7 @@ def test_pipe_and_event_stream_report_a_trim():
         c.tool("topic", "trim", "t", "--before", "7", "--yes")
         with open(path := f"{c.directory}/p.yaml", "w") as plan:
             json.dump({"name": "p", "from": {"topic": "t"}, "to": {"topic": "out"}}, plan)
-        assert "count=7" in run(c, "pipe", "-f", path, "--exit-at-end").stderr
+        assert "count=7" in c.tool_text("pipe", "-f", path, "--exit-at-end")
         wait_until(lambda: missed(c, "pipe.p") == 7)
         with get(c, "/v1/topics/t/events?partition=0&offset=2") as stream:
             next(line for line in stream if line == b"event: missed\n")
@@ -83,10 +78,10 @@ def test_pipe_and_event_stream_report_a_trim():
 def test_import_of_expired_records_fails_and_names_the_retention():
     with cluster(*ONE) as c:
         c.tool("topic", "create", "t", "--config", "retention.ms=1h")
-        result = run(c, "produce", "t", "--from-json", input=aged(1, 60) + aged(2, 7200))
-        assert result.returncode != 0 and "line 2" in result.stderr and "retention.ms=3600000" in result.stderr, result
+        text = c.tool_text("produce", "t", "--from-json", input=aged(1, 60) + aged(2, 7200), status=1)
+        assert "line 2" in text and "retention.ms=3600000" in text, text
         assert c.tool("consume", "t", "--exit-at-end") == "0\n"
-        assert "retention.ms=604800000" in run(c, "produce", "new", "--create", "--from-json", input=aged(1, 10**6)).stderr
+        assert "retention.ms=604800000" in c.tool_text("produce", "new", "--create", "--from-json", input=aged(1, 10**6), status=1)
         for number, setting in enumerate(["retention.ms=-1", "message.timestamp.type=LogAppendTime"]):
             c.tool("topic", "create", f"kept{number}", "--config", setting)
             c.tool("produce", f"kept{number}", "--from-json", input=aged(1, 10**6))
