@@ -687,9 +687,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_list settings = {NULL, 0};
     struct cli_option options[] = {
         {"from", 'o', CLI_TEXT, &from, "WHERE",
-         "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with --exit-at-end or "
-         "--group; a "
-         "group resumes from its committed offsets, if any",
+         "beginning, end, OFFSET, UTC TIME, or -5m; default: end, or beginning with -e; a group resumes, and "
+         "a new one starts at the beginning (default) or end",
          0, 0},
         {"group", 'g', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},

@@ -122,7 +122,7 @@ producer=$!
 eventually expect 0 ' healthy, 3 of 3 nodes up .*RECORDS/S notes 1 [0-9,]+ [0-9.]+ (B|KiB) [1-9].* LAG audit empty 0 9 billing .* OLDEST jobs 4 0 0 .* idle 0 ' top --count 1
 kill $producer
 wait $producer || true
-expect 0 '"groups":\[\{"name":"audit","state":"empty"[^}]*"member_count":0,"lag":9,.*"name":"jobs",.*"ready":4.*"errors":\{\}' top --count 1 --json
+expect 0 '"groups":\[\{"name":"audit","state":"empty"[^}]*"member_count":0,"missed":9,"lag":9,.*"name":"jobs",.*"ready":4.*"errors":\{\}' top --count 1 --json
 expect 3 '127.0.0.1:1' top --bootstrap 127.0.0.1:1 --timeout 300ms
 TERM=xterm script -qec 'stty rows 24; flotilla top --count 2 --interval 100ms' /dev/null >screen || fail "top: $(cat screen)"
 grep -q 'more topics' screen && grep -q jobs screen && [ "$(wc -l <screen)" = 46 ] || fail "top does not fit: $(cat screen)"
