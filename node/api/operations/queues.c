@@ -6,7 +6,6 @@
 #include "node/api/operations/policies.h"
 #include "node/api/operations/redrives.h"
 #include "node/api/values.h"
-#include "node/queue/routing/declined.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queues/definitions/vhost_settings.h"
 #include "node/service/visible_owner.h"
@@ -221,18 +220,6 @@ static void set_partitions(const struct session *session, json_t *item, const st
         row_set_integer(item, "partitions", topic->partition_count);
 }
 
-/* Returns true if the queue drops its dead letters by a protocol's default, and `name` has those copies that
- * it has declined. */
-static bool has_only_declined_letters(const struct session *session, const struct queue_meta *q,
-                                      char name[QUEUE_NAME_MAX + 1])
-{
-    const struct queue_meta *keeper;
-    if (q->settings.dead_letter != DEAD_LETTER_DROP || !declined_are_kept(q))
-        return false;
-    queue_dead_letter_name(q->name, &(struct queue_settings){0}, name);
-    return view_queue_by_name(session, q->vhost, name, &keeper) && keeper != NULL;
-}
-
 static json_t *summarize(const struct session *session, const struct queue_meta *q)
 {
     char dead[QUEUE_NAME_MAX + 1];
@@ -269,7 +256,7 @@ static json_t *summarize(const struct session *session, const struct queue_meta 
         json_object_set_new(result, "stream", json_true());
     if (q->storage == QUEUE_STREAM || q->storage == QUEUE_ATTACHED)
         json_object_set_new(result, "topic", value_of_text(view_queue_topic_name(session, q)));
-    if (queue_dead_letter_target(q, dead) || has_only_declined_letters(session, q, dead))
+    if (view_dead_letter_queue(session, q, dead))
         json_object_set_new(result, "dead_letter_queue", value_of_text(dead));
     return result;
 }

@@ -1,6 +1,5 @@
 /* Creates and deletes topics, and remembers the producer ids of the deleted ones. */
 #include "node/cluster/metadata/metadata_tables.h"
-#include "node/cluster/metadata/recovery/loss.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
 #include <string.h>
@@ -55,7 +54,9 @@ int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
         /* The lost end of the metadata may have had a topic or queue of this name, whose clients still run.
          */
         Flotilla__TopicRecord created = *record;
-        created.offset_floor = loss_floor_of_new_log(m, record->queue_id != 0 ? record->offset_floor : 0);
+        if (record->queue_id == 0 || record->offset_floor < m->recovery.offset_floor) {
+            created.offset_floor = m->recovery.offset_floor;
+        }
         created.offset_jump = m->recovery.offset_jump;
         rc = tables_add_topic(m, &created);
     }

@@ -82,7 +82,8 @@ static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *ch
     topic.n_partitions = change->topic->n_partitions;
     topic.wanted_replicas = change->topic->wanted_replicas;
     topic.queue_id = queue->id;
-    topic.offset_floor = loss_floor_of_queue(m, queue->vhost, queue->name, queue->created_ms);
+    topic.offset_floor =
+        loss_floor_of_new_log(m, loss_floor_of_queue(m, queue->vhost, queue->name, queue->created_ms));
     return tables_create_topic(m, &topic);
 }
 
