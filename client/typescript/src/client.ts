@@ -1,7 +1,7 @@
 import { checkOptions } from "./arguments.js";
 import type { ClientOptions } from "./config.js";
 import { FlotillaError } from "./errors.js";
-import type { Message } from "./message.js";
+import type { Reply, SendResult } from "./message.js";
 import {
   HttpSender,
   type PublishOptions,
@@ -64,15 +64,15 @@ export class Client implements Sender {
     this.#services = { transport, sender: new HttpSender(transport), logger: options.logger ?? console };
   }
 
-  send(queue: string, body: unknown, options?: SendOptions): Promise<void> {
+  send(queue: string, body: unknown, options?: SendOptions): Promise<SendResult> {
     return this.#track(this.#services.sender.send(queue, body, options));
   }
 
-  publish(topic: string, body: unknown, options?: PublishOptions): Promise<void> {
+  publish(topic: string, body: unknown, options?: PublishOptions): Promise<SendResult> {
     return this.#track(this.#services.sender.publish(topic, body, options));
   }
 
-  request(queue: string, body: unknown, options?: RequestOptions): Promise<Message> {
+  request(queue: string, body: unknown, options?: RequestOptions): Promise<Reply> {
     return this.#track(this.#services.sender.request(queue, body, options));
   }
 

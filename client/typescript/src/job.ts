@@ -1,11 +1,14 @@
+import { isUtf8 } from "node:buffer";
 import { kindOf } from "./arguments.js";
-import { Message, sendable, type StoredRecord } from "./message.js";
+import { Attempt } from "./identity.js";
+import { headerBytes, Message, type Reply, sendable, type SendResult, type StoredRecord } from "./message.js";
 import type { PublishOptions, RequestOptions, Sender, SendOptions } from "./sender.js";
 
 /** A message in the response of `receive`. */
 export type Delivery = StoredRecord & {
   receipt: string;
   partition: number;
+  first_timestamp_ms?: number;
   failures: number;
   lease_ms: number;
   attempts_left?: number;
@@ -16,10 +19,20 @@ const INHERITED_HEADERS = ["correlation-id", "traceparent", "tracestate", "b3"];
 const OWN_HEADER = /^(message-id$|reply-to$|flotilla-(?!ttl$))/;
 const BODY_HEADERS = ["content-type", "content-encoding"];
 
+function idOf(queue: string, delivery: Delivery): string {
+  const id = headerBytes(delivery, "message-id");
+  // Different ids that are not text can decode to the same replacement characters.
+  if (id?.length) return id.toString(isUtf8(id) && !id.includes(0) ? "utf8" : "hex");
+  // A queue that is created again or restored reuses positions, but not their timestamps.
+  const timestamp = delivery.first_timestamp_ms ?? delivery.timestamp_ms;
+  const position = `${queue}:${delivery.partition}:${delivery.offset}:${timestamp}`;
+  return headerBytes(delivery, "flotilla-first-position")?.toString() ?? position;
+}
+
 /** One attempt to process a message. What it sends inherits its correlation id and its trace. */
 export class Job extends Message implements Sender {
   readonly queue: string;
-  /** The same in each attempt. Use it to recognize work that is done, and as the `id` of what the job sends. */
+  /** The same in each attempt and after a redrive. Use it to recognize finished work, and in the `id` of a send. */
   readonly id: string;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
@@ -31,31 +44,35 @@ export class Job extends Message implements Sender {
    */
   readonly signal: AbortSignal;
   readonly #sender: Sender;
+  readonly #attempt: Attempt;
 
   /** @internal */
-  constructor(queue: string, delivery: Delivery, signal: AbortSignal, sender: Sender) {
+  constructor(vhost: string, queue: string, delivery: Delivery, signal: AbortSignal, sender: Sender) {
     super(delivery);
     this.queue = queue;
-    const position = `${delivery.partition}:${delivery.offset}:${delivery.timestamp_ms}`;
-    const id = sendable(this.headers["message-id"] ?? "");
-    // Different ids that are not text can decode to the same replacement characters.
-    this.id = id && !id.includes("\uFFFD") ? id : `${queue}:${position}`;
+    this.id = idOf(queue, delivery);
     this.attempt = delivery.failures + 1;
     this.attemptsLeft = delivery.attempts_left;
     this.signal = signal;
     this.#sender = sender;
+    this.#attempt = new Attempt(vhost, queue, this.id, delivery);
   }
 
-  send(queue: string, body: unknown, options?: SendOptions): Promise<void> {
-    return this.#sender.send(queue, body, this.#inherit(body, options));
+  /** @internal Runs the handler. Meanwhile, a client's own methods act for this job too. */
+  run(handler: (job: Job) => unknown): Promise<unknown> {
+    return this.#attempt.run(() => handler(this));
   }
 
-  publish(topic: string, body: unknown, options?: PublishOptions): Promise<void> {
-    return this.#sender.publish(topic, body, this.#inherit(body, options));
+  send(queue: string, body: unknown, options?: SendOptions): Promise<SendResult> {
+    return this.#attempt.within(() => this.#sender.send(queue, body, this.#inherit(body, options)));
   }
 
-  request(queue: string, body: unknown, options?: RequestOptions): Promise<Message> {
-    return this.#sender.request(queue, body, this.#inherit(body, options));
+  publish(topic: string, body: unknown, options?: PublishOptions): Promise<SendResult> {
+    return this.#attempt.within(() => this.#sender.publish(topic, body, this.#inherit(body, options)));
+  }
+
+  request(queue: string, body: unknown, options?: RequestOptions): Promise<Reply> {
+    return this.#attempt.within(() => this.#sender.request(queue, body, this.#inherit(body, options)));
   }
 
   /** Adds the inherited headers, and omits the copied ones that are true only of the job's message. */

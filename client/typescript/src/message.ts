@@ -12,6 +12,9 @@ export type StoredRecord = Bytes<"key" | "value"> & {
   headers: Bytes<"name" | "value">[];
 };
 
+/** A node's response to a new message. */
+export type Stored = { duplicate: boolean; partition?: number; offset?: number };
+
 /** The API accepts no NUL and no lone surrogate in text. */
 const UNSENDABLE = /[\0\p{Surrogate}]/gu;
 
@@ -24,8 +27,7 @@ export class Message {
 
   /** @internal */
   constructor(record: StoredRecord) {
-    this.body =
-      record.value === undefined ? fromBase64(record.value_base64 ?? "") : Buffer.from(record.value);
+    this.body = memberBytes(record, "value") ?? Buffer.alloc(0);
     this.key = textOf(record, "key");
     this.headers = Object.fromEntries(
       record.headers.map((header) => [textOf(header, "name") ?? "", textOf(header, "value") ?? ""]).reverse(),
@@ -41,6 +43,49 @@ export class Message {
   json<T = unknown>(): T {
     return JSON.parse(this.text) as T;
   }
+}
+
+/** The reply to a request. */
+export class Reply extends Message {
+  /** True if the queue had a request with this id already, so that this is the reply to that one. */
+  readonly duplicate: boolean;
+
+  /** @internal */
+  constructor(record: StoredRecord, duplicate: boolean) {
+    super(record);
+    this.duplicate = duplicate;
+  }
+}
+
+/** The outcome of `send` or `publish`. */
+export class SendResult {
+  /** The message's id, which a worker sees as `job.id`. */
+  readonly id: string;
+  /** True if the cluster had a message with this id already, and has stored no second one. */
+  readonly duplicate: boolean;
+  /** With `offset`, the record's position in a topic. A queue reports none. */
+  readonly partition: number | undefined;
+  readonly offset: number | undefined;
+
+  /** @internal */
+  constructor(id: string, { duplicate, partition, offset }: Stored) {
+    this.id = id;
+    this.duplicate = duplicate;
+    this.partition = partition;
+    this.offset = offset;
+  }
+}
+
+/** Returns a header's first value, or `undefined` if the record lacks the header. */
+export function headerBytes(record: StoredRecord, name: string): Buffer | undefined {
+  const header = record.headers.find((header) => header.name === name);
+  return header && (memberBytes(header, "value") ?? Buffer.alloc(0));
+}
+
+export function memberBytes<Name extends string>(object: Bytes<Name>, name: Name): Buffer | undefined {
+  const base64 = object[`${name}_base64`];
+  const text = object[name];
+  return base64 !== undefined ? fromBase64(base64) : text === undefined ? undefined : Buffer.from(text);
 }
 
 /** Encodes strings and bytes as they are, `undefined` as an empty body, and everything else as JSON. */

@@ -1,14 +1,14 @@
-import { createHash, randomUUID } from "node:crypto";
 import { checkOptions } from "./arguments.js";
 import { Batcher } from "./batcher.js";
 import { FlotillaError } from "./errors.js";
 import type { Call } from "./http.js";
-import { encode, Message, type NewRecord, type StoredRecord, utf8 } from "./message.js";
+import { Attempt, type Destination, messageId, randomId } from "./identity.js";
+import { encode, type NewRecord, Reply, SendResult, type Stored, type StoredRecord } from "./message.js";
 import { positive, Semaphore, withTimeout } from "./time.js";
 import { POLL_MS, type Transport } from "./transport.js";
 
 export interface PublishOptions {
-  /** The message's id. A repetition is dropped, by default for five minutes. Default: a random UUID. */
+  /** Lets the cluster drop a repetition. One that contains `job.id` belongs to that job. Default: a UUID. */
   id?: string | undefined;
   /** Selects the partition, and orders the messages of a queue with `order=key`. */
   key?: string | Uint8Array | undefined;
@@ -36,18 +36,17 @@ export interface RequestOptions extends PublishOptions {
  */
 export interface Sender {
   /** Sends a job to a queue, and resolves when a quorum of the nodes has it. */
-  send(queue: string, body: unknown, options?: SendOptions): Promise<void>;
+  send(queue: string, body: unknown, options?: SendOptions): Promise<SendResult>;
   /** Appends an event to a topic, and resolves when a quorum of the nodes has it. */
-  publish(topic: string, body: unknown, options?: PublishOptions): Promise<void>;
+  publish(topic: string, body: unknown, options?: PublishOptions): Promise<SendResult>;
   /** Sends a job, and resolves to its handler's return value. Rejects if the job has failed for good. */
-  request(queue: string, body: unknown, options?: RequestOptions): Promise<Message>;
+  request(queue: string, body: unknown, options?: RequestOptions): Promise<Reply>;
 }
 
 export const REPLY_ERROR = "reply-error";
 const REQUEST_TIMEOUT_MS = 30_000;
 const RESULT_TTL_MS = 3_600_000;
 const PARTITION_COUNT_TTL_MS = 1000;
-const ID_BYTES_MAX = 255;
 /** Limits the requests that cannot be batched, each of which takes a connection. */
 const WRITES_MAX = 32;
 const OPTIONS = { id: "String", key: "String or Uint8Array", headers: "Object", signal: "any" };
@@ -56,7 +55,7 @@ type BatchedMessage = NewRecord & { idempotency_key: string; delay_ms?: number; 
 
 /** @internal */
 export class HttpSender implements Sender {
-  readonly #messages: Batcher<BatchedMessage, { duplicate: boolean }>;
+  readonly #messages: Batcher<BatchedMessage, Stored>;
   readonly #writes = new Semaphore(WRITES_MAX);
   readonly #partitionCounts = new Map<string, { count: number; expiry: number }>();
 
@@ -64,42 +63,76 @@ export class HttpSender implements Sender {
     this.#messages = new Batcher(transport, "messages/batch", "messages");
   }
 
-  async send(queue: string, body: unknown, options: SendOptions = {}): Promise<void> {
+  async send(queue: string, body: unknown, options: SendOptions = {}): Promise<SendResult> {
     checkOptions(options, { ...OPTIONS, delayMs: "Number", priority: "Number" });
-    const { id, record } = prepare(body, options);
     const { delayMs, priority, signal } = options;
     if (delayMs !== undefined && !Number.isFinite(delayMs)) throw new RangeError(`delayMs is ${delayMs}`);
-    const message = { ...record, idempotency_key: id, delay_ms: delayMs && Math.ceil(delayMs), priority };
-    await this.#messages.submit(`send to the queue ${queue}`, queue, message, signal);
+    const record = { ...prepare(body, options), delay_ms: delayMs && Math.ceil(delayMs), priority };
+    const [id, stored] = await this.#store("queue", queue, record, options, (id) =>
+      this.#messages.submit(`send to the queue ${queue}`, queue, { ...record, idempotency_key: id }, signal),
+    );
+    return new SendResult(id, stored);
   }
 
-  async publish(topic: string, body: unknown, options: PublishOptions = {}): Promise<void> {
+  async publish(topic: string, body: unknown, options: PublishOptions = {}): Promise<SendResult> {
     checkOptions(options, OPTIONS);
-    const { id, record } = prepare(body, options);
-    record.headers["message-id"] = id; // A topic does not store the idempotency key.
+    const record = prepare(body, options);
     const action = `publish to the topic ${topic}`;
     const path = `/v1/topics/${encodeURIComponent(topic)}`;
     let partition_count: number | undefined;
-    const attempt = async (signal: AbortSignal) => {
+    const attempt = async (id: string, signal: AbortSignal) => {
       // With a fixed count, a retry reaches the partition that remembers the id, even if the topic has grown.
       partition_count ??= await this.#partitionCount(path, signal);
-      const body = JSON.stringify({ ...record, partition_count });
-      await this.transport.attempt({ path: `${path}/records`, body, idempotencyKey: id }, signal);
+      const headers = { ...record.headers, "message-id": id }; // A topic does not store the idempotency key.
+      const body = JSON.stringify({ ...record, headers, partition_count });
+      return this.transport.attempt<Stored>({ path: `${path}/records`, body, idempotencyKey: id }, signal);
     };
-    await this.transport.retry(action, (signal) => this.#writes.run(() => attempt(signal)), options.signal);
+    const [id, stored] = await this.#store("topic", topic, record, options, (id) =>
+      this.transport.retry(action, (signal) => this.#writes.run(() => attempt(id, signal)), options.signal),
+    );
+    return new SendResult(id, stored);
+  }
+
+  /** Chooses the id once, so that a node recognizes each retry. Returns it with the response of `write`. */
+  async #store<Response extends Stored>(
+    kind: Destination["kind"],
+    name: string,
+    record: NewRecord,
+    { id: wanted }: PublishOptions,
+    write: (id: string) => Promise<Response>,
+  ): Promise<[string, Response]> {
+    if (wanted === undefined) {
+      const id = randomId();
+      return [id, { ...(await write(id)), duplicate: false }]; // Only this call's own retry can repeat the id.
+    }
+    const { configured, vhost } = this.transport;
+    const destination = { kind, name, cluster: kind === "queue" ? [vhost, ...configured] : configured };
+    const attempt = Attempt.ofCaller(wanted);
+    const id = messageId(wanted, destination, attempt);
+    const freeId = attempt?.claim(destination, wanted, record);
+    try {
+      return [id, await write(id)];
+    } catch (error) {
+      // The handler may send another message in place of a rejected one.
+      if (error instanceof FlotillaError && error.status !== undefined) freeId?.();
+      throw error;
+    }
   }
 
   async #partitionCount(path: string, signal: AbortSignal): Promise<number> {
     const known = this.#partitionCounts.get(path);
     if (known && performance.now() < known.expiry) return known.count;
     const { partitions } = await this.transport.attempt<{ partitions: number }>({ path }, signal);
-    this.#partitionCounts.set(path, { count: partitions, expiry: performance.now() + PARTITION_COUNT_TTL_MS });
+    this.#partitionCounts.set(path, {
+      count: partitions,
+      expiry: performance.now() + PARTITION_COUNT_TTL_MS,
+    });
     return partitions;
   }
 
-  async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Message> {
+  async request(queue: string, body: unknown, options: RequestOptions = {}): Promise<Reply> {
     checkOptions(options, { ...OPTIONS, timeoutMs: "Number" });
-    const { id, record } = prepare(body, options);
+    const record = prepare(body, options);
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? REQUEST_TIMEOUT_MS);
     if (timeoutMs === Infinity) throw new RangeError("timeoutMs must be finite, because a reply expires");
     const reason = () =>
@@ -107,9 +140,15 @@ export class HttpSender implements Sender {
     const reply = await withTimeout({ timeoutMs, reason, parent: options.signal }, async (signal) => {
       const path = this.transport.queuePath(queue, "requests");
       const result_ttl_ms = Math.ceil(Math.max(timeoutMs, RESULT_TTL_MS));
-      const call = { path, body: JSON.stringify({ ...record, result_ttl_ms }), idempotencyKey: id };
-      const { url } = await this.#write<{ url: string }>(`send to the queue ${queue}`, call, signal);
-      return this.#awaitReply(queue, url, signal);
+      const call = { path, body: JSON.stringify({ ...record, result_ttl_ms }) };
+      const [, { url, duplicate }] = await this.#store("queue", queue, record, options, (idempotencyKey) =>
+        this.#write<Stored & { url: string }>(
+          `send to the queue ${queue}`,
+          { ...call, idempotencyKey },
+          signal,
+        ),
+      );
+      return new Reply(await this.#awaitReply(queue, url, signal), duplicate);
     });
     const error = reply.headers[REPLY_ERROR];
     if (error === undefined) return reply;
@@ -125,29 +164,21 @@ export class HttpSender implements Sender {
     );
   }
 
-  async #awaitReply(queue: string, url: string, signal: AbortSignal): Promise<Message> {
+  async #awaitReply(queue: string, url: string, signal: AbortSignal): Promise<StoredRecord> {
     const action = `get the reply from the queue ${queue}`;
     const call = { path: `${url}?wait_ms=${POLL_MS}`, waitMs: POLL_MS };
     for (;;) {
       const { reply } = await this.transport.call<{ reply?: StoredRecord }>(action, call, signal);
-      if (reply) return new Message(reply);
+      if (reply) return reply;
     }
   }
 }
 
-/** The id is chosen once, so that a node recognizes each retry. */
-function prepare(body: unknown, options: PublishOptions): { id: string; record: NewRecord } {
-  const { id = randomUUID(), headers = {} } = options;
+function prepare(body: unknown, { key, headers = {} }: PublishOptions): NewRecord {
   for (const name of ["message-id", "flotilla-dedup-id"]) {
     if (headers[name] === undefined) continue;
     const advice = "set the option id instead, or forward a job's headers with the job's own methods";
     throw new RangeError(`the header ${name} could make different messages count as one; ${advice}`);
   }
-  if (id === "") throw new RangeError("the id of a message must not be empty");
-  // An id can come from any producer's message, but must fit into an HTTP header.
-  const fits = Buffer.byteLength(id) <= ID_BYTES_MAX && id === id.trim() && !/(?! )[\p{C}\p{Z}]/u.test(id);
-  return {
-    id: fits ? id : createHash("sha256").update(utf8("id", id)).digest("hex"),
-    record: encode(body, options.key, { ...headers }),
-  };
+  return encode(body, key, { ...headers });
 }

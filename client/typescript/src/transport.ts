@@ -64,8 +64,10 @@ class Endpoint {
 }
 
 export class Transport {
+  /** The URLs that the application has named. */
+  readonly configured: readonly string[];
+  readonly vhost: string;
   readonly #http: Http;
-  readonly #configured: readonly string[];
   readonly #vhostQuery: string;
   readonly #deadlineMs: number;
   readonly #closed = new AbortController();
@@ -75,7 +77,8 @@ export class Transport {
 
   constructor(options: ClientOptions) {
     this.#http = new Http(new Credentials(options));
-    this.#urls = this.#configured = [...new Set(configuredUrls(options))];
+    this.#urls = this.configured = [...new Set(configuredUrls(options))];
+    this.vhost = options.vhost || "/";
     this.#vhostQuery = options.vhost === undefined ? "" : `?vhost=${encodeURIComponent(options.vhost)}`;
     this.#deadlineMs = positive("deadlineMs", options.deadlineMs ?? DEADLINE_MS);
     if (this.#deadlineMs > DEADLINE_MAX_MS)
@@ -194,8 +197,8 @@ export class Transport {
   }
 
   #learn(urls: readonly string[]): void {
-    const scheme = this.#configured.some((url) => url.startsWith("https:")) ? /^https:/ : /^https?:/;
-    this.#urls = [...new Set([...this.#configured, ...urls.filter((url) => scheme.test(url))])];
+    const scheme = this.configured.some((url) => url.startsWith("https:")) ? /^https:/ : /^https?:/;
+    this.#urls = [...new Set([...this.configured, ...urls.filter((url) => scheme.test(url))])];
   }
 }
 

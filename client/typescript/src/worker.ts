@@ -7,7 +7,7 @@ import type { Logger } from "./config.js";
 import { describe, FlotillaError, messageOf, Reject, Retry } from "./errors.js";
 import { type Delivery, Job } from "./job.js";
 import { Lease, type Outcome, type Settlements } from "./lease.js";
-import { sendable } from "./message.js";
+import { sendable, SendResult } from "./message.js";
 import { REPLY_ERROR, type Sender } from "./sender.js";
 import { abortable, onAbort, positive, sleep, withTimeout } from "./time.js";
 import { POLL_MS, type Transport } from "./transport.js";
@@ -151,7 +151,8 @@ export class Worker {
   /** Takes a job from its delivery to its settlement. Never rejects. */
   async #process(delivery: Delivery, expired: AbortSignal): Promise<void> {
     const cancellation = new AbortController();
-    const job = new Job(this.queue, delivery, cancellation.signal, this.services.sender);
+    const { transport, sender } = this.services;
+    const job = new Job(transport.vhost, this.queue, delivery, cancellation.signal, sender);
     const lease = new Lease(this.#settlements, this.queue, delivery, (reason) => {
       this.#warn(reason.message, job);
       cancellation.abort(reason);
@@ -186,11 +187,11 @@ export class Worker {
       const cancelListener = onAbort(signal, (reason) => cancellation.abort(reason));
       this.activeHandlers++;
       try {
-        const value = await this.handler(job);
+        const value = await job.run(this.handler);
         // Acknowledging the job would lose it silently.
         if (kindOf(value).endsWith("Generator"))
           throw new TypeError("the handler returned a generator that never ran; use an ordinary function");
-        return value;
+        return value instanceof SendResult ? undefined : value; // `return job.send(...)` has no reply.
       } finally {
         this.activeHandlers--;
         cancelListener();

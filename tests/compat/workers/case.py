@@ -75,8 +75,11 @@ class Driver:
     def call(self, op, to, **fields):
         return self.result(self.begin(op, to, **fields))
 
+    def outcome(self, op, to, **fields):
+        return self.select(1, n=self.begin(op, to, **fields))[0]
+
     def error(self, op, to, **fields):
-        result = self.select(1, n=self.begin(op, to, **fields))[0]
+        result = self.outcome(op, to, **fields)
         check(not result["ok"], "%s to %s has succeeded" % (op, to))
         return result["error"]
 

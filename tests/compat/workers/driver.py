@@ -4,6 +4,7 @@ With DRIVER_FORM=asyncio it uses AsyncClient and an `async def` handler, and oth
 import asyncio
 import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import signal
@@ -27,30 +28,37 @@ def body_of(command):
     return bytes.fromhex(command["hex"]) if "hex" in command else command["text"] if "text" in command else command["json"]
 
 
-def call(sender, command):
+def call(sender, command, job=None):
     options = pick(command, "key", "id", "headers", "delay", "priority", "timeout")
-    if options.get("id") is True:
-        options["id"] = sender.id
+    if job and isinstance(options.get("id"), str):
+        options["id"] = job.id if options["id"] == "$id" else options["id"].replace("$id", job.id)
     if command.get("forward"):
-        options["headers"] = {**sender.headers, **options.get("headers", {})}
-    return getattr(sender, command["op"])(command["to"], body_of(command), **options)
+        options["headers"] = {**job.headers, **options.get("headers", {})}
+    body = body_of(command)
+    if job and isinstance(body, str):
+        body = body.replace("$queue", job.queue).replace("$body", job.text).replace("$attempt", str(job.attempt))
+    return getattr(sender, command["op"])(command["to"], body, **options)
 
 
 @contextlib.contextmanager
-def reporting(command):
-    replies = []
+def reporting(command, reraises=False):
+    def report(result):
+        fields = {name: value for name in ("text", "id", "duplicate", "partition", "offset") if (value := getattr(result, name, None)) is not None}
+        emit(n=command.get("n"), ok=True, **fields)
+
     try:
-        yield replies.append
+        yield report
     except Exception as error:
-        emit(n=command["n"], ok=False, error=str(error))
-    else:
-        emit(n=command["n"], ok=True, **{"text": reply.text for reply in replies if reply})
+        emit(n=command.get("n"), ok=False, error=str(error), code=getattr(error, "code", None))
+        if reraises:
+            raise
 
 
 def start(job):
     """Reports a job, and returns the steps of its attempt."""
     emit(event="started", id=job.id, attempt=job.attempt, attempts_left=job.attempts_left, key=job.key, headers=job.headers, hex=job.body.hex())
     body = job.json() if job.headers.get("content-type") == "application/json" else None
+    body = arguments[1] if "steps" in arguments[1] else body
     return body["steps"][min(job.attempt, len(body["steps"])) - 1] if isinstance(body, dict) and "steps" in body else []
 
 
@@ -71,7 +79,7 @@ def fail(step):
             raise flotilla.Retry(step["after"])
 
 
-def handle(job):
+def handle(app, job):
     for step in (steps := start(job)):
         match step["do"]:
             case "sleep":
@@ -85,13 +93,14 @@ def handle(job):
                 while not os.path.exists(step["path"]):
                     time.sleep(0.02)
             case "call":
-                call(job, step)
+                with reporting(step, reraises=not step.get("may_fail")) as report:
+                    report(call(app if step.get("by_client") else job, step, job))
             case _:
                 fail(step)
     return finish(job, steps)
 
 
-async def handle_async(job):
+async def handle_async(app, job):
     for step in (steps := start(job)):
         match step["do"]:
             case "sleep":
@@ -109,14 +118,15 @@ async def handle_async(job):
                 while not os.path.exists(step["path"]):
                     await asyncio.sleep(0.02)
             case "call":
-                await call(job, step)
+                with reporting(step, reraises=not step.get("may_fail")) as report:
+                    report(await call(app if step.get("by_client") else job, step, job))
             case _:
                 fail(step)
     return finish(job, steps)
 
 
 def register(app, options, handler):
-    app.worker(options["queue"], **pick(options, "concurrency", "timeout", "lease"))(handler)
+    app.worker(options["queue"], **pick(options, "concurrency", "timeout", "lease"))(functools.partial(handler, app))
 
 
 def main(mode, options):
@@ -124,7 +134,7 @@ def main(mode, options):
         with reporting(command) as report:
             report(call(app, command))
 
-    with flotilla.Client(**pick(options, "deadline")) as app:
+    with flotilla.Client(**pick(options, "deadline", "vhost")) as app:
         if mode == "work":
             register(app, options, handle)
             app.run(**pick(options, "grace"))
@@ -139,7 +149,7 @@ async def main_async(mode, options):
         with reporting(command) as report:
             report(await call(app, command))
 
-    async with flotilla.AsyncClient(**pick(options, "deadline")) as app:
+    async with flotilla.AsyncClient(**pick(options, "deadline", "vhost")) as app:
         if mode == "work":
             register(app, options, handle_async)
             await app.run(**pick(options, "grace"))

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, type Job, Reject, Retry, type Sender } from "flotilla";
+import { Client, type FlotillaError, type Job, Reject, Retry, type Sender } from "flotilla";
 
 interface Body {
   json?: unknown;
@@ -15,7 +15,8 @@ interface Command extends Body {
   op: "send" | "publish" | "request";
   to: string;
   key?: string;
-  id?: string | true;
+  id?: string;
+  n?: number | string;
   forward?: boolean;
   headers?: Record<string, string>;
   delay?: number;
@@ -29,10 +30,10 @@ type Step =
   | { do: "await_file"; path: string }
   | { do: "raise" | "reject"; text: string; repeat?: number }
   | { do: "retry"; after: number }
-  | ({ do: "call" } & Command)
+  | ({ do: "call"; by_client?: boolean; may_fail?: boolean } & Command)
   | ({ do: "return" } & Body);
 
-type Settings = { queue: string } & Partial<
+type Settings = { queue: string; vhost?: string; steps?: Step[][] } & Partial<
   Record<"concurrency" | "timeout" | "lease" | "grace" | "deadline", number>
 >;
 
@@ -44,22 +45,31 @@ async function perform(sender: Sender, command: Command, job?: Job) {
   const { op, to, key, id, headers, delay, priority, timeout } = command;
   const options = {
     key,
-    id: id === true ? job?.id : id,
+    id: job ? id?.replace("$id", () => job.id) : id,
     headers: command.forward ? { ...job?.headers, ...headers } : headers,
     priority,
     delayMs: ms(delay),
     timeoutMs: ms(timeout),
   };
-  return await sender[op](to, bodyOf(command), options);
+  let body = bodyOf(command);
+  if (job && typeof body === "string")
+    body = body.replace("$queue", job.queue).replace("$body", job.text).replace("$attempt", `${job.attempt}`);
+  try {
+    const result = await sender[op](to, body, options);
+    const fields = "text" in result ? { text: result.text, duplicate: result.duplicate } : result;
+    print({ n: command.n, ok: true, ...fields });
+  } catch (error) {
+    print({ n: command.n, ok: false, error: (error as Error).message, code: (error as FlotillaError).code });
+    throw error;
+  }
 }
 
-function stepsOf(job: Job): Step[] {
-  if (job.headers["content-type"] !== "application/json") return [];
-  const steps = job.json<{ steps?: Step[][] } | null>()?.steps ?? [];
-  return steps[Math.min(job.attempt, steps.length) - 1] ?? [];
+function stepsOf(job: Job, { steps }: Settings): Step[] {
+  if (job.headers["content-type"] === "application/json") steps ??= job.json<Settings | null>()?.steps;
+  return steps?.[Math.min(job.attempt, steps.length) - 1] ?? [];
 }
 
-async function handle(job: Job): Promise<unknown> {
+async function handle(job: Job, client: Client, settings: Settings): Promise<unknown> {
   const { id, attempt, attemptsLeft = null, key = null, headers, body } = job;
   print({
     event: "started",
@@ -70,7 +80,7 @@ async function handle(job: Job): Promise<unknown> {
     headers,
     hex: body.toString("hex"),
   });
-  for (const step of stepsOf(job)) {
+  for (const step of stepsOf(job, settings)) {
     switch (step.do) {
       case "sleep":
         await sleep(ms(step.seconds));
@@ -94,7 +104,9 @@ async function handle(job: Job): Promise<unknown> {
       case "retry":
         throw new Retry({ afterMs: step.after * 1000 });
       case "call":
-        await perform(job, step, job);
+        await perform(step.by_client ? client : job, step, job).catch((error: unknown) => {
+          if (!step.may_fail) throw error;
+        });
         break;
       case "return":
         print({ event: "finished", id });
@@ -107,19 +119,17 @@ async function handle(job: Job): Promise<unknown> {
 async function call({ deadline }: Settings): Promise<void> {
   const client = new Client({ deadlineMs: ms(deadline) });
   for await (const line of createInterface(process.stdin)) {
-    const command = JSON.parse(line) as Command & { n: number };
-    perform(client, command).then(
-      (reply) => print({ n: command.n, ok: true, text: reply?.text }),
-      (error: Error) => print({ n: command.n, ok: false, error: error.message }),
-    );
+    perform(client, JSON.parse(line) as Command).catch(() => {});
   }
   await client.close();
 }
 
-async function work({ queue, concurrency, timeout, lease, grace }: Settings): Promise<void> {
+async function work(settings: Settings): Promise<void> {
+  const { queue, vhost, concurrency, timeout, lease, grace } = settings;
   try {
-    const client = new Client();
-    client.worker(queue, { concurrency, timeoutMs: ms(timeout), leaseMs: ms(lease) }, handle);
+    const client = new Client({ vhost });
+    const options = { concurrency, timeoutMs: ms(timeout), leaseMs: ms(lease) };
+    client.worker(queue, options, (job) => handle(job, client, settings));
     await client.run({ graceMs: ms(grace) });
   } catch (error) {
     print({ event: "failed", error: (error as Error).message });

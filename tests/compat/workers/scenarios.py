@@ -154,18 +154,6 @@ def only_the_id_identifies_a_message(case):
     case.messages(queue, 2)
 
 
-@scenario()
-def repeated_job_sends_once_with_its_id(case):
-    queue, target = case.queue(), case.queue()
-    send = {"do": "call", "op": "send", "to": target, "text": "", "id": True}
-    for _ in range(2):
-        case.put(queue, [send, fail("after the send")], [send])
-    worker = case.worker(queue)
-    case.drained(queue, acknowledged=2)
-    same(sorted(collections.Counter(ids(worker.started(4))).values()), [2, 2])
-    case.messages(target, 2)
-
-
 # ---- outcomes ----
 
 @scenario(fast=True)

@@ -4,6 +4,7 @@ The modules, from the bottom up:
 
     _errors    the exceptions
     _message   bodies and headers, to and from the JSON of the HTTP API
+    _identity  the ids of messages, and the job that an id belongs to
     _settings  addresses, TLS and credentials
     _cluster   HTTP requests, failover and retries
     _batcher   concurrent calls that share a request
@@ -18,7 +19,7 @@ The modules, from the bottom up:
 from ._client import AsyncClient, Client
 from ._errors import ApiError, Error, Reject, RequestFailed, RequestTimeout, Retry, Unavailable
 from ._job import AsyncJob, Job
-from ._message import Message
+from ._message import Message, Reply, SendResult
 
 __all__ = [
     "ApiError",
@@ -29,8 +30,10 @@ __all__ = [
     "Job",
     "Message",
     "Reject",
+    "Reply",
     "RequestFailed",
     "RequestTimeout",
     "Retry",
+    "SendResult",
     "Unavailable",
 ]

@@ -16,7 +16,7 @@ from urllib.parse import quote
 from ._batcher import Batcher
 from ._cluster import Call, Cluster
 from ._errors import RequestFailed, RequestTimeout, Unavailable
-from ._message import Json, Message, serialize
+from ._message import Json, Reply, SendResult, serialize
 from ._settings import Settings
 from ._threads import LoopThread
 
@@ -48,11 +48,11 @@ class Core:
         closed.add_done_callback(lambda _: self._thread.close())
         return closed
 
-    async def send(self, queue: str, record: Json) -> None:
+    async def send(self, queue: str, record: Json) -> SendResult:
         item = record | {"idempotency_key": record["headers"]["message-id"]}
-        await self._sends.call(self._queue_call(queue, "messages/batch", item))
+        return _result(record, await self._sends.call(self._queue_call(queue, "messages/batch", item)))
 
-    async def publish(self, topic: str, record: Json) -> None:
+    async def publish(self, topic: str, record: Json) -> SendResult:
         # The node derives the partition from the record's key or else from the idempotency key. With a fixed
         # count, a retry reaches the partition that remembers the first attempt, even if the topic has grown.
         subject, path = f"topic {topic!r}", f"/v1/topics/{quote(topic, safe='')}"
@@ -62,24 +62,24 @@ class Core:
             count = (await self._call_unbatched(Call(subject, path)))["partitions"]
             self._partition_counts[topic] = count, monotonic() + PARTITION_COUNT_TTL
         content = serialize(record | {"partition_count": count})
-        await self._call_unbatched(
-            Call(subject, f"{path}/records", content, _idempotency_key(record)), max(end - monotonic(), 0.001)
-        )
+        call = Call(subject, f"{path}/records", content, _idempotency_key(record))
+        return _result(record, await self._call_unbatched(call, max(end - monotonic(), 0.001)))
 
-    async def request(self, queue: str, record: Json, timeout: float) -> Message:
+    async def request(self, queue: str, record: Json, timeout: float) -> Reply:
         end = monotonic() + timeout
         key = _idempotency_key(record)
         del record["headers"]["message-id"]  # The node derives a request's id from the key and the user.
         body = record | {"result_ttl_ms": math.ceil(max(timeout, DEFAULT_RESULT_TTL) * 1000)}
         submission = self._queue_call(queue, "requests", body, key)
         result = await self._call_unbatched(submission, min(timeout, self.settings.deadline))
+        duplicate = result["duplicate"]
         poll = Call(submission.subject, f"{result['url']}?wait_ms={LONG_POLL_MS}")
         try:
             while "reply" not in result:
                 result = await self._cluster.call(poll, end - monotonic())
         except Unavailable as error:
             raise RequestTimeout(f"{poll.subject}: no reply within {timeout:g} s") from error
-        reply = Message(result["reply"])
+        reply = Reply(result["reply"], duplicate)
         if "reply-error" in reply.headers:
             raise RequestFailed(reply.headers["reply-error"])
         return reply
@@ -117,6 +117,11 @@ class Core:
                 return await self._cluster.attempt(call)
 
         return await self._cluster.retry(call.subject, attempt, deadline)
+
+
+def _result(record: Json, response: Json) -> SendResult:
+    position = response.get("partition"), response.get("offset")
+    return SendResult(record["headers"]["message-id"], response["duplicate"], *position)
 
 
 def _idempotency_key(record: Json) -> dict[str, str]:

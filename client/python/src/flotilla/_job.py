@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._core import Core
-from ._message import Json, Message
+from ._identity import Attempt, begin_attempt
+from ._message import Json, Message, SendResult
 from ._sender import AsyncSender, BaseSender, Sender
 from ._threads import ThreadPool
 
@@ -25,8 +26,6 @@ BODY_HEADERS = {"content-type", "content-encoding"}
 
 class BaseJob(Message, BaseSender):
     queue: str
-    id: str
-    """The same in each attempt: the header message-id, or else the message's position."""
     attempt: int
     """1 at first, and one more after each failure."""
     attempts_left: int | None
@@ -37,10 +36,21 @@ class BaseJob(Message, BaseSender):
         self._core = core
         self.queue = queue
         # A queue that is created again or restored reuses positions, but not their timestamps.
-        position = "{partition}:{offset}:{timestamp_ms}".format_map(delivery)
-        self.id = self.headers.get("message-id") or f"{queue}:{position}"
+        timestamp = delivery.get("first_timestamp_ms", delivery["timestamp_ms"])
+        position = f"{queue}:{delivery['partition']}:{delivery['offset']}:{timestamp}"
+        job_id = self.headers.get("message-id") or self.headers.get("flotilla-first-position")
+        self._attempt = begin_attempt(core.settings.vhost, queue, job_id or position, delivery)
         self.attempt = delivery["failures"] + 1
         self.attempts_left = delivery.get("attempts_left")
+
+    @property
+    def id(self) -> str:
+        """The same in each attempt and after a redrive: the header message-id, or else the first position."""
+        self._attempt.join()
+        return self._attempt.job_id
+
+    def _attempt_for(self, wanted: str) -> Attempt:
+        return self._attempt
 
     def _get_core(self) -> Core:
         if self._core.pid != os.getpid():  # A fork does not copy the core's thread.
@@ -104,9 +114,13 @@ def is_async(handler: Callable[..., Any]) -> bool:
 def execute_in_thread(pool: ThreadPool, handler: Callable[[Job], object], job: Job) -> Execution:
     future: Future[Result] = Future()
 
+    def handle() -> object:
+        with job._attempt.running():
+            return handler(job)
+
     def call() -> Callable[[], None]:
         try:
-            result = _returned(contextvars.Context().run(handler, job))
+            result = _returned(contextvars.Context().run(handle))
         except BaseException as error:  # Even sys.exit() ends only the job.
             result = Result(error=error)
         return lambda: future.set_result(result)
@@ -123,7 +137,8 @@ def execute_in_loop(
 
     async def call() -> Result:
         try:
-            return _returned(await handler(job))
+            with job._attempt.running():
+                return _returned(await handler(job))
         except BaseException as error:
             return Result(error=error)
 
@@ -148,4 +163,4 @@ def _returned(value: object) -> Result:
     if inspect.isawaitable(value) or inspect.isgenerator(value) or inspect.isasyncgen(value):
         # Acknowledging the job would lose it silently.
         raise TypeError(f"the handler returned a {type(value).__name__} that never ran; is an await missing?")
-    return Result(value)
+    return Result(None if isinstance(value, SendResult) else value)  # `return job.send(...)` has no reply.

@@ -1,15 +1,25 @@
 """Converts messages to and from the JSON of the HTTP API."""
 
 import base64
-import hashlib
 import json
-import uuid
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 type Json = dict[str, Any]
 
-MAX_ID_LENGTH = 255
+
+@dataclass
+class SendResult:
+    """The outcome of `send` or `publish`."""
+
+    id: str
+    """The message's id, which a worker sees as job.id."""
+    duplicate: bool
+    """True if the cluster had a message with this id already, and has stored no second one."""
+    partition: int | None = None
+    offset: int | None = None
+    """The record's position in a topic. A queue reports none."""
 
 
 class Message:
@@ -21,7 +31,7 @@ class Message:
     """A repeated name has its first value. In headers and keys, a byte that is not text appears as \\xNN."""
 
     def __init__(self, record: Json) -> None:
-        self.body = _bytes_of(record, "value") or b""
+        self.body = member_bytes(record, "value") or b""
         self.key = _text_of(record, "key")
         headers: dict[str, str] = {}
         for header in record["headers"]:
@@ -41,7 +51,24 @@ class Message:
         return f"<{type(self).__name__} key={self.key!r} body={self.body[:60]!r}>"
 
 
-def _bytes_of(record: Json, name: str) -> bytes | None:
+class Reply(Message):
+    """The reply to a request."""
+
+    duplicate: bool
+    """True if the queue had a request with this id already, so that this is the reply to that one."""
+
+    def __init__(self, record: Json, duplicate: bool) -> None:
+        super().__init__(record)
+        self.duplicate = duplicate
+
+
+def header_bytes(record: Json, name: str) -> bytes | None:
+    """Returns a header's first value, or None if the record lacks the header."""
+    found = (member_bytes(each, "value") or b"" for each in record["headers"] if each.get("name") == name)
+    return next(found, None)
+
+
+def member_bytes(record: Json, name: str) -> bytes | None:
     if name in record:
         return str(record[name]).encode()
     encoded = record.get(f"{name}_base64")
@@ -49,7 +76,7 @@ def _bytes_of(record: Json, name: str) -> bytes | None:
 
 
 def _text_of(record: Json, name: str) -> str | None:
-    data = _bytes_of(record, name)
+    data = member_bytes(record, name)
     return None if data is None else data.decode(errors="backslashreplace").replace("\0", "\\x00")
 
 
@@ -74,16 +101,3 @@ def _member(name: str, data: str | bytes | bytearray | memoryview) -> Json:
 
 def serialize(value: Json) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()
-
-
-def message_id(wanted: str | uuid.UUID | None) -> str:
-    """Returns an id that can be an HTTP header. Any id must work, because a job's id is another sender's."""
-    if wanted is None or isinstance(wanted, uuid.UUID):
-        return str(wanted or uuid.uuid4())
-    if not isinstance(wanted, str):
-        raise TypeError(f"id must be a string or a UUID, but is {wanted!r}")
-    if not wanted:
-        raise ValueError("a message's id must not be empty")
-    if len(wanted.encode()) <= MAX_ID_LENGTH and wanted.isprintable() and wanted == wanted.strip():
-        return wanted
-    return hashlib.sha256(wanted.encode()).hexdigest()

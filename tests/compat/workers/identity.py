@@ -1,0 +1,265 @@
+"""The scenarios in which different messages could become one. They account for what the application has sent: see `accounted`."""
+import json
+import re
+import signal
+
+from compat.program import has, same
+from compat.secure import check
+from compat.workers.case import path_of, wait_until
+from compat.workers.scenarios import CRASH, fail, first_response_of, rejection, scenario, steps
+
+
+def send(to, text="$queue: $body", id="$id", op="send", **more):
+    return {"do": "call", "op": op, "to": to, "text": text, "id": id, **more}
+
+
+def accounted(case, queue, expected):
+    """Requires that a queue has each of these bodies once, no other, and no id twice. Returns the ids by body.
+
+    The totals of a node cannot show this, because they add up even if it has dropped a message as a duplicate."""
+    def stored():
+        return (case.api("GET", path_of(queue) + "/messages?limit=1000") or {}).get("messages", [])
+    wait_until(lambda: len(stored()) >= len(expected), lambda: "%s lacks %s" % (queue, set(expected) - {each["value"] for each in stored()}))
+    messages = case.messages(queue, len(expected))
+    same(sorted(message["value"] for message in messages), sorted(expected))
+    ids = {message["value"]: message["headers"]["message-id"] for message in messages}
+    same(len(set(ids.values())), len(expected))  # A worker may skip the ids that it knows.
+    return ids
+
+
+def serve(case, queue, count, *attempts, **options):
+    """Runs a worker with these steps until the queue has acknowledged `count` jobs in all, and returns it."""
+    worker = case.worker(queue, steps=attempts, **options)
+    case.drained(queue, acknowledged=count)
+    worker.stop()
+    return worker
+
+
+def put(case, queue, text, id=None, **fields):
+    """Sends like a producer that sets the header message-id, which the node does not compare."""
+    body = {"value": text, "headers": {"message-id": id} if id else {}, **fields}
+    check(case.api("POST", path_of(queue) + "/messages", body) is not None, "cannot send to " + queue)
+
+
+def redrive(case, queue, *options, count=1):
+    case.messages(queue + ".dead", count)
+    case.drained(queue)
+    case.cluster.flotilla("queue", "dead", "redrive", queue, "--all", *options)
+
+
+def edit(case, queue, **changes):
+    [letter] = case.messages(queue + ".dead", 1)
+    case.drained(queue)
+    position = {"partition": letter["partition"], "offset": letter["offset"]}
+    check(case.api("POST", path_of(queue + ".dead") + "/edit", {**position, **changes}) is not None, "cannot edit " + queue)
+
+
+# ---- the ids of a job ----
+
+@scenario(fast=True)
+def each_service_sends_its_own_message(case):
+    topic, events, mail, caller = case.topic(partitions=2), case.topic(partitions=2), case.queue(partitions=2), case.caller()
+    services, audit = [case.queue(topic=topic) for _ in range(2)], case.queue(topic=events)
+    orders = {"short": "1", "long": "x" * 255, "random": None}
+    for text, id in orders.items():
+        caller.call("publish", topic, text=text, **({"id": id} if id else {}))
+    calls = [send(mail), send(mail, "$queue: $body again", id="$id/2", by_client=True), send(events, op="publish")]
+    for queue in services:
+        worker = serve(case, queue, 3, [*calls, fail("after the sends")], calls)
+        check({"1", "x" * 255} < {job["id"] for job in worker.started(6)}, "job.id is not the message's id")
+        same(sorted(result["duplicate"] for result in worker.select(18, ok=True)), [False] * 9 + [True] * 9)
+    bodies = ["%s: %s" % (queue, text) for queue in services for text in orders]
+    ids = [*accounted(case, mail, bodies + [body + " again" for body in bodies]).values(), *accounted(case, audit, bodies).values()]
+    same(len({id for id in ids if id.startswith("flotilla-job:")}), 18)
+
+
+@scenario()
+def each_service_gets_its_own_reply(case):
+    topic, quotes = case.topic(), case.queue()
+    services = [case.queue(topic=topic) for _ in range(2)]
+    case.caller().call("publish", topic, text="order")
+    pricing = case.worker(quotes)
+    for queue in services:
+        ask = {"do": "call", "op": "request", "to": quotes, "id": "$id", "json": steps([{"do": "return", "text": queue}])}
+        replies = serve(case, queue, 1, [ask, fail("after the request")], [ask]).select(2, ok=True)
+        same([(reply["text"], reply["duplicate"]) for reply in replies], [(queue, False), (queue, True)])
+    same(len({job["id"] for job in pricing.started(2)}), 2)
+
+
+@scenario()
+def chains_that_meet_keep_their_messages_apart(case):
+    topic, middle, mail = case.topic(), case.queue(), case.queue()
+    services = [case.queue(topic=topic) for _ in range(2)]
+    case.caller().call("publish", topic, text="order")
+    for queue in services:
+        serve(case, queue, 1, [send(middle, "the same text")])
+    worker = serve(case, middle, 2, [send(mail, "mail"), fail("once")], [send(mail, "mail")])
+    same(len({job["id"] for job in worker.started(4)}), 2)
+    same(len({message["headers"]["message-id"] for message in case.messages(mail, 2)}), 2)
+
+
+@scenario()
+def job_can_send_to_its_own_queue(case):
+    queue, job = case.queue(), steps([])
+    for _ in range(3):
+        job = steps([{"do": "call", "op": "send", "to": queue, "id": "$id", "json": job}])
+    case.caller().call("send", queue, json=job, id="first")
+    case.worker(queue)
+    case.drained(queue, acknowledged=4)
+
+
+@scenario()
+def filtered_services_send_for_what_they_select(case):
+    topic, mail, caller = case.topic(), case.queue(), case.caller()
+    large, small = (case.queue(topic=topic, filter="body.total %s 5" % sign) for sign in (">=", "<="))
+    orders = [json.dumps({"total": total}) for total in range(10)]
+    for text in orders:
+        caller.call("publish", topic, text=text)
+    serve(case, large, 5, [send(mail)])
+    serve(case, small, 6, [send(mail)])
+    accounted(case, mail, ["%s: %s" % (large, text) for text in orders[5:]] + ["%s: %s" % (small, text) for text in orders[:6]])
+
+
+@scenario()
+def service_behind_retention_counts_what_it_has_missed(case):
+    topic, mail, caller = case.topic(), case.queue(), case.caller()
+    queue, orders = case.queue(topic=topic), ["order %d" % number for number in range(5)]
+    offsets = [caller.outcome("publish", topic, text=text)["offset"] for text in orders]
+    case.cluster.flotilla("topic", "trim", topic, "--before", str(offsets[3]), "--yes")
+    serve(case, queue, 2, [send(mail, "$body")])
+    accounted(case, mail, orders[3:])
+    same(sum(case.api("GET", path_of(queue))["removed"].values()), 3)
+
+
+@scenario()
+def queues_of_one_name_in_two_vhosts_are_two_services(case):
+    events, name = case.topic(), case.queue()
+    audit, vhost = case.queue(topic=events), "v" + events
+    case.api("PUT", "/vhosts/" + vhost, {"description": "another team"})
+    case.api("PUT", path_of(name) + "?vhost=" + vhost, {"settings": {}})
+    for each in "/", vhost:
+        case.api("POST", path_of(name) + "/messages?vhost=" + each, {"value": "order", "headers": {"message-id": "M"}})
+        case.worker(name, vhost=each, steps=[[send(events, each, op="publish")]]).select(1, event="finished")
+    accounted(case, audit, ["/", vhost])
+
+
+@scenario()
+def jobs_with_similar_or_equal_ids_send_different_messages(case):
+    queue, mail = case.queue(), case.queue()
+    for text, id, fields in [("a", "1", {}), ("a", "11", {}), ("b", "1", {}), ("a", "1", {"key": "k"}), ("a", "1", {})]:
+        put(case, queue, text, id, **fields)
+    worker = serve(case, queue, 5, [send(mail, id="11")])
+    same([result["duplicate"] for result in worker.select(5, ok=True)], [False] * 4 + [True])  # Only the last repeats a job.
+    case.messages(mail, 4)
+
+
+@scenario()
+def ids_that_fit_no_header_belong_to_their_jobs(case):
+    topic, mail = case.topic(), case.queue()
+    services = [case.queue(topic=topic) for _ in range(2)]
+    case.api("POST", "/topics/%s/records" % topic, {"value": "order", "headers": {"message-id": " é\n" * 200}})
+    for queue in services:
+        serve(case, queue, 1, [send(mail), send(mail)])
+    accounted(case, mail, [queue + ": order" for queue in services])
+
+
+@scenario()
+def libraries_and_releases_derive_the_same_id(case):
+    """A job's next attempt can run on another one."""
+    queue, mail = "billing-ü", "mail-ü"
+    for name in queue, mail:
+        case.api("PUT", path_of(name), {"settings": {}})
+    put(case, queue, "grüße", "order-17", key_base64="/w==")
+    serve(case, queue, 1, [send(mail, "receipt", id="$id/ü")])
+    same(accounted(case, mail, ["receipt"]), {"receipt": "flotilla-job:40cbf91eaaff7004ed4f8c88f95d8f10"})
+
+
+@scenario()
+def other_ids_are_shared_by_all_senders(case):
+    queue, mail, caller = case.queue(), case.queue(), case.caller()
+    for id in "first", "second":
+        put(case, queue, "order", id)
+    serve(case, queue, 2, [send(mail, "report", id="daily")])
+    same(accounted(case, mail, ["report"]), {"report": "daily"})
+    stored = [caller.outcome("send", mail, text="stored", id="flotilla-job:17") for _ in range(2)]
+    same([(result["duplicate"], result["id"].startswith("flotilla-job:")) for result in stored], [(False, False), (True, False)])
+
+
+@scenario(fast=True)
+def two_messages_with_one_id_in_one_attempt_fail(case):
+    queue, topic, mail, other = case.queue(), case.topic(), case.queue(), case.queue()
+    audit, calls = case.queue(topic=topic), []
+    for id in "$id", "own":
+        for op, to in ("send", mail), ("publish", topic):
+            first = send(to, id, id=id, op=op, may_fail=True)
+            calls += [{**first, "n": "stored"}, {**first, "n": "repeated", "headers": {"try": "2"}}, {**first, "n": "reused", "text": "other"},
+                      {**first, "n": "reused", "key": "k"}, {**first, "n": "reused", "text": "other", "by_client": True}]
+    calls += [send(mail, "$id", delay=60, n="reused", may_fail=True), send(mail, "?", op="request", n="reused", may_fail=True),
+              send(other, "rejected", priority=1, may_fail=True), send(other, "its replacement", n="stored")]
+    put(case, queue, "order")
+    worker = serve(case, queue, 1, calls)
+    same([result["duplicate"] for result in worker.select(5, n="stored") + worker.select(4, n="repeated")], [False] * 5 + [True] * 4)
+    for result in worker.select(14, n="reused"):
+        same((result["ok"], result.get("code")), (False, "id_reused"))
+        has(result["error"], "already sent a different message")
+    for target in mail, audit:
+        accounted(case, target, ["$id", "own"])
+    accounted(case, other, ["its replacement"])
+
+
+@scenario()
+def crash_and_redrive_send_nothing_twice(case):
+    topic, mail = case.topic(), case.queue()
+    services = [case.queue(topic=topic, lease="2s"), case.queue(lease="2s")]
+    caller = case.caller()
+    caller.call("publish", topic, text="order", id="order-1", key="k")
+    caller.call("send", services[1], text="order", id="order-1", key="k")
+    for queue in services:
+        same(case.worker(queue, steps=[[send(mail), CRASH]]).exit_status(), -signal.SIGKILL)
+        worker = case.worker(queue, steps=[[send(mail), rejection("not yet")]])
+        worker.started(1)
+        redrive(case, queue)
+        worker.started(2)
+        for count, body in enumerate(["repaired", "repaired again"], 3):
+            edit(case, queue, value=body)
+            worker.started(count)
+        same([result["duplicate"] for result in worker.select(4, ok=True)], [True] * 4)
+    accounted(case, mail, [queue + ": order" for queue in services])
+
+
+@scenario()
+def letters_of_two_services_in_one_queue_are_two_jobs(case):
+    topic, failures, manual, alerts = case.topic(), case.queue(), case.queue(), case.queue()
+    services = [case.queue(topic=topic, dead_letter_queue=failures) for _ in range(2)]
+    caller = case.caller()
+    for queue in services:
+        case.worker(queue, steps=[[rejection("no")]])
+    caller.call("publish", topic, text="read there")
+    serve(case, failures, 2, [send(alerts, "$body")])
+    caller.call("publish", topic, text="moved")
+    case.messages(failures, 2)
+    case.cluster.flotilla("queue", "move", failures, manual, "--yes")
+    serve(case, manual, 2, [send(alerts, "$body")])
+    same(sorted(message["value"] for message in case.messages(alerts, 4)), ["moved", "moved", "read there", "read there"])
+
+
+# ---- results ----
+
+@scenario(fast=True)
+def result_shows_a_duplicate(case):
+    topic, queue, caller = case.topic(), case.queue(), case.caller()
+    caller.call("publish", topic, text="earlier")
+    for op, to, position in ("send", queue, (None, None)), ("publish", topic, (0, 1)):
+        for duplicate in False, True:
+            result = caller.outcome(op, to, text="a", id="A")
+            same((result["id"], result["duplicate"], result.get("partition"), result.get("offset")), ("A", duplicate, *position))
+
+
+@scenario()
+def random_id_is_marked_and_never_a_duplicate(case):
+    topic, queue, proxy = case.topic(), case.queue(), case.proxy(first_response_of("batch", "records"))
+    caller = case.caller()
+    results = [caller.outcome(op, to, text="a") for op, to in [("send", queue), ("publish", topic)] * 2]
+    same(([result["duplicate"] for result in results], sum(proxy.lost.values())), ([False] * 4, 4))
+    same(len({result["id"] for result in results if re.fullmatch(r"f107111a-\w{4}-8\w{3}-[89ab]\w{3}-\w{12}", result["id"])}), 4)
+    case.messages(queue, 2)
