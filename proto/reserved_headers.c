@@ -61,6 +61,7 @@ const struct reserved_header reserved_headers[] = {
      * only the entries that the chain covers. */
     {STORED("flotilla-death", SET_BY_ANYONE)},
     {STORED("flotilla-first-death", SET_BY_IMPORT)},
+    {STORED("flotilla-first-position", SET_BY_BROKER)},
     {STORED("flotilla-dead-chain", SET_BY_BROKER)},
     {STORED("flotilla-dead-position", SET_BY_BROKER)},
     {STORED("flotilla-dead-queue", SET_BY_WRITER)},

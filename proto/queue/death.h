@@ -10,6 +10,9 @@
 /* One entry of the history (struct death). It is repeated for each pair of queue and reason, newest first. */
 #define HEADER_DEATH       "flotilla-death"
 #define HEADER_FIRST_DEATH "flotilla-first-death" /* The first entry ever written, in the same format. */
+/* Identifies a message without a message-id once it has left its queue: QUEUE:PARTITION:OFFSET:TIMESTAMP, as
+ * its consumers saw them there. The worker libraries form the same text from a delivery, as job.id. */
+#define HEADER_FIRST_POSITION "flotilla-first-position"
 /* These headers describe the latest death. A redrive removes them and keeps the history. */
 #define HEADER_DEAD_PREFIX     "flotilla-dead-"
 #define HEADER_DEAD_QUEUE      "flotilla-dead-queue"

@@ -53,7 +53,7 @@ const schemaPair = ([part, { id, subject, version, format }]) => html`
     <span class="muted">(${fmt.schemaFormat(format)}, id ${id})</span>` : `id ${id}`}</dd>`;
 
 // The headers that `history` puts into words.
-const HISTORY_HEADER = /^flotilla-(death$|first-death$|edit$|was-)/;
+const HISTORY_HEADER = /^flotilla-(death$|first-death$|first-position$|edit$|was-)/;
 
 function replacedValue(replaced) {
   const value = fmt.excerpt(replaced, 'value', SHOWN_BYTES_MAX);

@@ -62,6 +62,8 @@ static bool on_deliver(void *data, const struct delivery *d)
     json_t *message = value_of_record(&d->record);
     json_object_set_new_nocheck(message, "receipt", json_string_nocheck(receipt));
     set_integer(message, "partition", d->ref.partition);
+    if (d->first_timestamp_ms != 0)
+        set_integer(message, "first_timestamp_ms", d->first_timestamp_ms);
     set_integer(message, "deliveries", d->ref.delivery);
     set_integer(message, "failures", d->failures);
     set_integer(message, "lease_ms", (int64_t)r->req.granted_lease_ms);
@@ -272,6 +274,7 @@ static const struct field delivery_fields[] = {
     STRING("receipt", REQUIRED, "Identifies this delivery when it is settled, on any node."),
     INTEGER("partition", REQUIRED, "The queue's partition."),
     RECORD_FIELDS,
+    INTEGER("first_timestamp_ms", OPTIONAL, "The timestamp before a redrive to an attached queue."),
     INTEGER("deliveries", REQUIRED, "The number of deliveries, including this one."),
     INTEGER("failures", REQUIRED, "The number of failed deliveries."),
     INTEGER("lease_ms", REQUIRED, "The length of the lease, which has begun before this response."),

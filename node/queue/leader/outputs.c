@@ -70,7 +70,7 @@ static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__Recor
            last->failures == next->failures && last->is_failure_reported == next->is_failure_reported &&
            last->state == next->state && last->due_ms == next->due_ms &&
            last->deadline_ms == next->deadline_ms && last->base_timestamp_ms == next->base_timestamp_ms &&
-           last->is_log_append_time == next->is_log_append_time;
+           last->is_log_append_time == next->is_log_append_time && last->first_timestamp_ms == next->first_timestamp_ms;
 }
 
 void output_add_record(struct output *o, const struct cached_record *record, const struct range *range)
@@ -82,6 +82,7 @@ void output_add_record(struct output *o, const struct cached_record *record, con
     run.base_timestamp_ms = record->run.base_timestamp_ms;
     run.is_log_append_time = record->run.is_log_append_time;
     run.time_fraction = record->run.time_fraction;
+    run.first_timestamp_ms = record->is_reopened ? record->first_timestamp_ms : 0;
     run.deliveries = range->deliveries;
     run.failures = range->failures;
     run.is_failure_reported = range->is_failure_reported;

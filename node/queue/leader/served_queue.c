@@ -469,8 +469,10 @@ static enum read_result read_record(struct served_queue *q, int64_t offset, stru
     const struct range *open = offset < q->state->floor ? range_set_at(&q->state->open, offset) : NULL;
     int64_t relocated_by = open != NULL ? open->relocated_by : 0;
     int status = record_cache_get(records_at(q, offset), offset + relocated_by, record);
-    if (status == 0) /* The leader schedules by the cluster time. */
+    if (status == 0) { /* The leader schedules by the cluster time. */
+        record->first_timestamp_ms = record->facts.timestamp_ms;
         record->facts.timestamp_ms = l->log->ops->time_of(l->log, record->facts.timestamp_ms);
+    }
     if (status == 0 && l->log->index != NULL &&
         stream_index_may_expire(l->log->index, offset, l->now_ms - max_i64(record->facts.timestamp_ms, 0))) {
         enum { RECHECK_MS = 10 };

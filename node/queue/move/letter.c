@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADDED_HEADERS_MAX = 12 + EXCHANGE_DELAY_HEADERS };
+enum { ADDED_HEADERS_MAX = 13 + EXCHANGE_DELAY_HEADERS };
 
 /* ---- envelopes ---- */
 
@@ -229,6 +229,20 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
                  message_position_format(letter->position, input->partition, departure->offset));
 }
 
+/* A dead letter that lacks the header has died at a lower feature level, and its position is lost. */
+static void add_first_position(struct letter *letter, const struct letter_input *input)
+{
+    const struct record *record = input->record;
+    const struct record_header *id = message_header(record, HEADER_MESSAGE_ID);
+    if ((id != NULL && id->value_size > 0) || message_header(record, HEADER_FIRST_POSITION) != NULL ||
+        (input->departure->reason == 0 && message_header(record, HEADER_DEAD_QUEUE) != NULL))
+        return;
+    snprintf(letter->first_position, sizeof(letter->first_position), "%s:%" PRIu32 ":%" PRId64 ":%" PRId64,
+             input->queue, input->partition,
+             input->departure->offset + (input->is_from_inbox ? INBOX_FIRST_OFFSET : 0), record->timestamp_ms);
+    add_text(letter, HEADER_FIRST_POSITION, letter->first_position);
+}
+
 /* Returns the number of keys in a HEADER_BCC, and stores them unless `keys` is NULL. */
 static size_t split_bcc(const struct record_header *bcc, const char **keys)
 {
@@ -300,6 +314,8 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
     for (size_t i = 0; i < record->header_count; i++)
         if (!is_replaced(&record->headers[i], input))
             letter->headers[letter->record.header_count++] = record->headers[i];
+    if (input->adds_first_position)
+        add_first_position(letter, input);
     if (input->departure->reason != 0)
         add_dead_letter_headers(letter, input);
     if (input->delay.duration_ms > 0)

@@ -42,6 +42,8 @@ struct letter_input {
     enum letter_target target;
     bool is_from_topic; /* The record stays in this partition of a topic. */
     uint32_t partition;
+    bool is_from_inbox;
+    bool adds_first_position; /* The feature level allows HEADER_FIRST_POSITION. */
     struct letter_delay delay;
     int64_t timestamp_ms; /* The departure's time as a timestamp, or 0 if they are equal. */
 };
@@ -59,6 +61,7 @@ struct letter {
     struct bytes keys, newest_death;
     unsigned chain_length; /* The value of HEADER_DEAD_CHAIN. */
     char deliveries[24], due[24], chain[48], position[MESSAGE_POSITION_SIZE];
+    char first_position[QUEUE_NAME_MAX + 64];
 };
 
 void letter_compose(struct letter *letter, const struct letter_input *input);

@@ -297,13 +297,19 @@ int mover_compose(struct mover *m, struct letter_input input)
     record_cache_decode(m->records, &cached, &record);
     input.bcc = record_cache_bcc(m->records);
     if (d->edited_size > 0 && !env_sabotaged(m->log->env, SABOTAGE_EDIT_IGNORED) &&
-        edited_decode(&reader, d->edited, d->edited_size, &edited))
+        edited_decode(&reader, d->edited, d->edited_size, &edited)) {
+        edited.timestamp_ms = record.timestamp_ms;
         record = edited;
+    }
     record.offset = d->offset;
     input.record = &record;
     input.timestamp_ms = m->log->ops->timestamp_of(m->log, d->time_ms);
     input.is_from_topic = !m->log->is_private;
     input.partition = m->log->partition;
+    const struct metadata *metadata = mover_stale_metadata(m);
+    const struct queue_meta *source = metadata_queue_by_id(metadata, d->queue_id);
+    input.is_from_inbox = m->log->is_private && source != NULL && source->storage == QUEUE_ATTACHED;
+    input.adds_first_position = metadata_feature_level(metadata) >= FEATURE_LEVEL_1_1;
     letter_compose(&m->letter, &input);
     m->has_envelope = false;
     m->letter_cost = cost_of_letter(&m->letter.record);

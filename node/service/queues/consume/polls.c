@@ -28,7 +28,7 @@ struct taken_run {
     uint64_t take;
     struct record_run run;
     uint32_t delivery, failures;
-    int64_t deadline_ms;
+    int64_t deadline_ms, first_timestamp_ms;
     uint64_t sequence; /* Of its first message if a position settles it, and otherwise 0. */
     struct slice bytes;
 };
@@ -189,7 +189,7 @@ static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, 
 {
     struct run_reader reader = {0};
     struct delivery d = {
-        .failures = run->failures, .owner = run->bytes.owner, .deadline_ms = run->deadline_ms};
+        .failures = run->failures, .owner = run->bytes.owner, .deadline_ms = run->deadline_ms, .first_timestamp_ms = run->first_timestamp_ms};
     size_t bytes = 0;
     run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
     while (run_reader_next(&reader, &d.record) > 0) {
@@ -324,6 +324,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
                                   .delivery = wire->deliveries,
                                   .failures = wire->failures,
                                   .deadline_ms = wire->deadline_ms,
+.first_timestamp_ms = wire->first_timestamp_ms,
                                   .sequence = result->settles_by_position ? sequence : 0,
                                   .bytes = slice_sub(*payload, at, wire->size)};
         list_push(&poll->runs, &run->node);

@@ -29,6 +29,8 @@ struct delivery {
     struct record record; /* Valid during the callback. */
     struct buf *owner; /* Holds the record's bytes. A reference lets the frontend send them without a copy. */
     int64_t deadline_ms; /* Only of a detached lease: its end, in the cluster's time. */
+    /* Only of a detached lease: the record's own timestamp if a redrive has reopened it, and otherwise 0. */
+    int64_t first_timestamp_ms;
 };
 
 /* Consecutive messages with the same delivery number, which are not decoded. */
