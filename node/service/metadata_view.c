@@ -72,6 +72,17 @@ uint64_t view_lineage(const struct service *s)
     return topic != NULL ? load_be64(topic->id) ^ load_be64(topic->id + sizeof(uint64_t)) : 0;
 }
 
+uint64_t view_founding_id(const struct service *s)
+{
+    return metadata_founding_id(view_metadata(s));
+}
+
+const char *view_founding_id_text(const struct service *s, char out[VIEW_FOUNDING_ID_SIZE])
+{
+    snprintf(out, VIEW_FOUNDING_ID_SIZE, "%016" PRIx64, view_founding_id(s));
+    return view_founding_id(s) != 0 ? out : NULL;
+}
+
 uint32_t view_feature_level(const struct service *s)
 {
     return metadata_feature_level(view_metadata(s));

@@ -47,6 +47,11 @@ uint64_t view_metadata_version(const struct service *s);
 uint32_t view_feature_level(const struct service *s);
 /* Returns a random number that a restored cluster shares with its origin, or 0 if there is none yet. */
 uint64_t view_lineage(const struct service *s);
+/* Returns a random number that no other cluster has, not even a restored one, or 0 if there is none yet. */
+uint64_t view_founding_id(const struct service *s);
+enum { VIEW_FOUNDING_ID_SIZE = 17 };
+/* Formats that number for HTTP clients. Returns `out`, or NULL if there is none yet. */
+const char *view_founding_id_text(const struct service *s, char out[VIEW_FOUNDING_ID_SIZE]);
 
 /* ---- topics and partitions ---- */
 

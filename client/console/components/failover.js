@@ -30,12 +30,12 @@ addEventListener('input', ({ target }) => {
 });
 const hasUnsavedInput = () => Boolean(document.querySelector('dialog[open]')) || [...typedFields].some(field => field.isConnected && field.value);
 
-/** Resolves to the first of the nodes that this browser can reach, or to null. */
-const findReachable = (frame, urls) => new Promise(resolve => {
+/** Resolves to the first of the nodes that this browser can reach and that belong to this cluster, or to null. */
+const findReachable = (frame, urls, foundingId) => new Promise(resolve => {
   const { port1, port2 } = new MessageChannel();
   port1.onmessage = ({ data }) => resolve(urls.includes(data) ? data : null);
   setTimeout(() => resolve(null), 2 * RETRY_MS);
-  frame.contentWindow.postMessage(urls, '*', [port2]); // A sandboxed frame has no origin that could be named.
+  frame.contentWindow.postMessage({ urls, foundingId }, '*', [port2]); // A sandboxed frame has no origin that could be named.
 });
 
 /**
@@ -45,18 +45,19 @@ const findReachable = (frame, urls) => new Promise(resolve => {
 export const Failover = component(props => {
   const endpoints = resource(() => !session.isLocal && 'endpoints', { everyMs: ENDPOINTS_MS });
   // `others` stays empty behind a proxy or a load balancer, whose address is not that of a node.
-  let isOnNode = false, others = [], reachable = null, frame, timer;
+  let isOnNode = false, others = [], foundingId, reachable = null, frame, timer;
 
   watch(() => [endpoints.data], data => {
     const urls = (data?.urls ?? []).filter(url => URL.canParse(url)).map(url => new URL(url));
     isOnNode ||= location.pathname === '/' && urls.some(url => url.origin === location.origin);
     // A node that is cut off lists only itself, so earlier addresses remain. The scheme never changes.
     const found = urls.filter(url => isOnNode && url.origin !== location.origin && url.protocol === location.protocol).map(url => url.origin);
+    foundingId = data?.founding_id ?? foundingId;
     others = data?.ready ? found : [...new Set([...found, ...others])];
   });
 
   async function tryToMove() {
-    const ownTimer = timer, found = frame?.isConnected ? await findReachable(frame, others) : null;
+    const ownTimer = timer, found = frame?.isConnected ? await findReachable(frame, others, foundingId) : null;
     if (timer !== ownTimer) return;
     reachable = found;
     const moves = reachable && !hasUnsavedInput();

@@ -162,6 +162,8 @@ static void on_hello(struct core *core, struct core_request *request, int status
         core_endpoint_fail(e, hello->status->error, "handshake rejected: %s", hello->status->message);
         return;
     }
+    if (!core_metadata_check_learned(e, hello->cluster_id, hello->founding_id))
+        return;
     if (e->node_id != 0 && hello->node_id != e->node_id) {
         core_endpoint_fail(e, ERR_NODE_MISMATCH, "is node %s, not node %s", NODE_LABEL(hello->node_id),
                            NODE_LABEL(e->node_id));

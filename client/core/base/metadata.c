@@ -414,6 +414,28 @@ static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
     contacts_choose(core);
 }
 
+static bool ids_differ(uint64_t a, uint64_t b)
+{
+    return a != 0 && b != 0 && a != b;
+}
+
+static bool reject_learned(struct core_endpoint *e, const char *cluster_id)
+{
+    core_endpoint_fail(e, ERR_CLUSTER_MISMATCH,
+                       "belongs to another cluster (%.64s) than the node that advertises this address; check "
+                       "the advertised addresses",
+                       cluster_id);
+    return false;
+}
+
+bool core_metadata_check_learned(struct core_endpoint *e, const char *cluster_id, uint64_t founding_id)
+{
+    const struct core_metadata *known = &e->core->metadata;
+    const bool differs = strncmp(known->cluster_id, cluster_id, sizeof(known->cluster_id) - 1) != 0 ||
+                         ids_differ(known->founding_id, founding_id);
+    return e->is_bootstrap || !differs || reject_learned(e, cluster_id);
+}
+
 /* Returns true if the known cluster is out of reach, and `m` is from one that was restored from it. A
  * restore raises the version, so the client never moves back. */
 static bool is_successor(struct core *core, const Flotilla__MetadataResponse *m)
@@ -425,12 +447,17 @@ static bool is_successor(struct core *core, const Flotilla__MetadataResponse *m)
 }
 
 /* Returns true if the node belongs to the known cluster or to its successor. Otherwise closes the connection,
- * which protects against a bootstrap list that mixes clusters. */
+ * which protects against a bootstrap list that mixes clusters. Only a bootstrap address leads to a successor. */
 static bool cluster_accepts(struct core *core, struct core_endpoint *e, const Flotilla__MetadataResponse *m)
 {
     const char *cluster_id = m->cluster_id;
     char *known = core->metadata.cluster_id;
 
+    if (!core_metadata_check_learned(e, cluster_id, m->founding_id))
+        return false;
+    /* A node of version 1.0 reports no founding id. */
+    if (!e->is_bootstrap && m->founding_id == 0 && ids_differ(core->metadata.lineage, m->lineage))
+        return reject_learned(e, cluster_id);
     if (known[0] == '\0' || is_successor(core, m))
         snprintf(known, sizeof(core->metadata.cluster_id), "%s", cluster_id);
     if (strncmp(known, cluster_id, sizeof(core->metadata.cluster_id) - 1) == 0)
@@ -454,6 +481,8 @@ static void metadata_apply(struct core *core, struct core_endpoint *e, const Flo
     if (!cluster_accepts(core, e, m))
         return;
     e->is_in_cluster = true;
+    if (m->founding_id != 0)
+        core->metadata.founding_id = m->founding_id;
     if (!is_old)
         core->metadata.lineage = m->lineage;
     if (!is_old && m->n_nodes > 0)

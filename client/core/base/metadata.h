@@ -44,7 +44,7 @@ struct core_metadata {
     /* Incremented when the requested topics change or the cache becomes stale, to force full responses. */
     uint64_t generation;
     char cluster_id[OPTION_TEXT_SIZE];
-    uint64_t lineage; /* As in MetadataResponse. */
+    uint64_t lineage, founding_id; /* As in MetadataResponse. */
 };
 
 void core_metadata_init(struct core *core);
@@ -57,6 +57,9 @@ void core_metadata_need(struct core *core);
  * cached metadata is stale. */
 void core_metadata_invalidate(struct core *core);
 void core_metadata_on_ready(struct core *core, struct core_endpoint *e);
+/* Closes the connection and returns false if a node at a learned address belongs to another cluster. Such an
+ * address can mean another machine here than in the cluster, as behind a mapped port. */
+bool core_metadata_check_learned(struct core_endpoint *e, const char *cluster_id, uint64_t founding_id);
 /* Returns the cache entry of a topic, creating it if necessary. */
 struct core_topic *core_topic_get(struct core *core, const char *name);
 /* Returns NULL if no cached topic has this id. */

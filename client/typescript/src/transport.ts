@@ -1,9 +1,9 @@
 /** Chooses the node for each request, detects nodes that have stopped responding, and retries. */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ClientOptions, configuredUrls, Credentials } from "./config.js";
-import { FlotillaError } from "./errors.js";
+import { FlotillaError, messageOf } from "./errors.js";
 import { type Call, Http } from "./http.js";
-import { after, positive, sleep, withTimeout } from "./time.js";
+import { abortable, after, positive, sleep, withTimeout } from "./time.js";
 
 /** The longest wait that the API allows in a long poll. */
 export const POLL_MS = 10_000;
@@ -17,6 +17,8 @@ const PROBE_INTERVAL_MS = 2000;
 const PROBE_TIMEOUT_MS = 2000;
 const PROBE_STEP_MS = 250;
 const DISCOVERY_INTERVAL_MS = 60_000;
+/** After such a silence, another cluster may have taken over a learned address. */
+const CHECK_MAX_AGE_MS = 1000;
 const BACKOFF_MIN_MS = 50;
 const BACKOFF_MAX_MS = 2000;
 const TRANSIENT_STATUSES = new Set([408, 429, 502, 503, 504]);
@@ -26,11 +28,17 @@ class Endpoint {
   #abandoned = new AbortController();
   #overdue = 0;
   #isWatching = false;
+  #checkedUntilMs = 0;
+  #checking: Promise<unknown> | undefined;
 
-  /** `probe` resolves to false if the node cannot serve requests. */
+  /**
+   * `probe` resolves to false if the node cannot serve requests. Only a learned address has a `check`, which
+   * rejects if it leads to another cluster, as it can behind a mapped port.
+   */
   constructor(
     readonly url: string,
     private readonly probe: () => Promise<boolean>,
+    private readonly check?: (signal: AbortSignal) => Promise<unknown>,
   ) {}
 
   /** Runs a request, with a signal that also fires if the node fails a probe. */
@@ -42,10 +50,26 @@ class Endpoint {
       if (!this.#isWatching) void this.#probeWhileOverdue();
     });
     try {
-      return await request(AbortSignal.any([parent, this.#abandoned.signal]));
+      const signal = AbortSignal.any([parent, this.#abandoned.signal]);
+      if (this.check && performance.now() >= this.#checkedUntilMs)
+        await abortable((this.#checking ??= this.#runCheck(this.check)), signal);
+      const response = await request(signal);
+      if (performance.now() < this.#checkedUntilMs)
+        this.#checkedUntilMs = performance.now() + CHECK_MAX_AGE_MS;
+      return response;
     } finally {
       if (isOverdue) this.#overdue--;
       cancelTimer();
+    }
+  }
+
+  /** Concurrent requests share it, so none of their signals may end it. */
+  async #runCheck(check: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
+    try {
+      await check(this.#abandoned.signal);
+      this.#checkedUntilMs = performance.now() + CHECK_MAX_AGE_MS;
+    } finally {
+      this.#checking = undefined;
     }
   }
 
@@ -72,6 +96,8 @@ export class Transport {
   readonly #deadlineMs: number;
   readonly #closed = new AbortController();
   #urls: readonly string[];
+  /** The founding id of the cluster that has advertised the learned URLs. */
+  #cluster: string | undefined;
   #current: Endpoint;
   #discoverAtMs = 0;
 
@@ -166,16 +192,41 @@ export class Transport {
 
   #endpointAt(index: number): Endpoint {
     const url = this.#urls[index % this.#urls.length]!;
-    return new Endpoint(url, () => this.#probe(url));
+    if (this.configured.includes(url)) return new Endpoint(url, () => this.#probe(url));
+    const check = (signal: AbortSignal) =>
+      this.#endpoints(url, signal).catch((cause: unknown) => {
+        // Another cluster's rejection must not end the call.
+        throw new FlotillaError("unreachable", messageOf(cause), { cause });
+      });
+    return new Endpoint(url, () => this.#probe(url), check);
+  }
+
+  /** Returns a node's /v1/endpoints. Rejects if a learned URL leads to another cluster. */
+  async #endpoints(url: string, signal: AbortSignal): Promise<Endpoints> {
+    const endpoints = await this.#http.exchange<Endpoints>(url, { path: "/v1/endpoints" }, signal);
+    // A node of version 1.0 reveals it only as the start of its first topic's id, which needs a right.
+    endpoints.founding_id ??= await this.#http
+      .exchange<{ id?: string }>(url, { path: "/v1/topics/__consumer_offsets" }, signal)
+      .then(({ id }) => id?.slice(0, 16))
+      .catch((error: unknown) => {
+        if (!(error instanceof FlotillaError) || error.status === undefined) throw error;
+        return undefined;
+      });
+    if (this.configured.includes(url) || (this.#cluster && endpoints.founding_id === this.#cluster))
+      return endpoints;
+    throw new FlotillaError(
+      "unreachable",
+      `the cluster advertises ${url}, but it does not lead to that cluster`,
+    );
   }
 
   /** Returns whether a node can serve requests, and learns the addresses of the others from it. */
   async #probe(url: string): Promise<boolean> {
     const ended = new AbortController();
-    const response = this.#http.exchange<Endpoints>(url, { path: "/v1/endpoints" }, ended.signal);
+    const response = this.#endpoints(url, ended.signal);
     try {
-      const { urls, ready } = await Promise.race([response, this.#probeTimeout(ended.signal)]);
-      if (ready) this.#learn(urls);
+      const { urls, ready, founding_id } = await Promise.race([response, this.#probeTimeout(ended.signal)]);
+      if (ready) this.#learn(founding_id ? urls : [], founding_id);
       else this.#discoverSoon();
       return ready;
     } catch (error) {
@@ -196,7 +247,8 @@ export class Transport {
     this.#discoverAtMs = Math.min(this.#discoverAtMs, performance.now() + PROBE_INTERVAL_MS);
   }
 
-  #learn(urls: readonly string[]): void {
+  #learn(urls: readonly string[], cluster: string | undefined): void {
+    this.#cluster = cluster;
     const scheme = this.configured.some((url) => url.startsWith("https:")) ? /^https:/ : /^https?:/;
     this.#urls = [...new Set([...this.configured, ...urls.filter((url) => scheme.test(url))])];
   }
@@ -205,4 +257,5 @@ export class Transport {
 interface Endpoints {
   urls: string[];
   ready: boolean;
+  founding_id?: string;
 }

@@ -7,6 +7,7 @@
 #include "node/frontend/http/registry/confluent.h"
 #include "node/monitor/host_health.h"
 #include "node/monitor/metrics/scrape.h"
+#include "node/service/metadata_view.h"
 #include "node/service/admin/stopping.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"
@@ -21,6 +22,16 @@ static void add_text(struct http_response *response, const char *text)
     bytes_append(&response->body, text, strlen(text));
 }
 
+/* The console's probe can read a response from another origin only if it has named the node's cluster. */
+static void confirm_cluster(const struct service *s, const struct http_request *request,
+                            struct http_response *response)
+{
+    char id[VIEW_FOUNDING_ID_SIZE];
+    if (s != NULL && request->query_count == 1 && strcmp(request->query[0].name, "founding_id") == 0 &&
+        view_founding_id_text(s, id) != NULL && strcmp(request->query[0].value, id) == 0)
+        http_add_header(response, "Access-Control-Allow-Origin", "*");
+}
+
 /* Serves /livez. Being called proves that this event loop runs. The other cores are not asked over their
  * links, because a failed link is no reason to restart the host. */
 static bool serve_livez(struct endpoints *e, const struct http_request *request,
@@ -29,7 +40,7 @@ static bool serve_livez(struct endpoints *e, const struct http_request *request,
     const struct host_shared *host = e->service != NULL ? e->service->config->host : NULL;
     char text[64] = "ok\n";
     uint32_t core;
-    (void)request;
+    confirm_cluster(e->service, request, response);
     if (host != NULL && spread_has_stuck_core(host->spread, &core)) {
         response->status = 503;
         snprintf(text, sizeof(text), "the event loop of core %u is stuck\n", (unsigned)core);

@@ -1,6 +1,7 @@
 /* Handles HELLO, which negotiates the protocol version and checks the cluster id, and PING. */
 #include "node/frontend/common/admission.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/version.h"
 #include <inttypes.h>
@@ -42,6 +43,7 @@ static void respond(struct request *r, uint32_t version)
     response.version = version;
     response.node_id = config->node_id;
     response.cluster_id = (char *)(uintptr_t)config->cluster_id;
+    response.founding_id = view_founding_id(c->session.service);
     response.max_frame_size = FRAME_MAX_SIZE;
     response.mechanisms = (char **)(uintptr_t)mechanisms;
     response.n_mechanisms = login_mechanisms(&c->login, mechanisms);

@@ -151,6 +151,7 @@ static void respond(struct request *r)
     response.n_nodes = nodes.count;
     response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
     response.lineage = view_lineage(s);
+    response.founding_id = view_founding_id(s);
     response.controller_id = view_controller(s);
     if (a.has_topic_error)
         response.view = 0;

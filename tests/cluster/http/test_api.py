@@ -188,15 +188,16 @@ def check_keys_and_batches(c, nodes):
 def test_keys_and_endpoints_follow_failures():
     with cluster() as c:
         nodes, urls = [Client(address) for address in c.addresses], ["http://" + address for address in c.addresses]
-        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls, "ready": True})
+        cluster_id = {"founding_id": nodes[1]("GET", "/topics/__consumer_offsets")["id"][:16]}  # The libraries rely on it during an upgrade.
+        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls, "ready": True, **cluster_id})
         nodes[0]("PUT", "/queues/q", {"settings": {"partitions": "6"}})  # Each node leads some.
         batch = {"messages": [{"idempotency_key": str(i)} for i in range(60)]}
         assert nodes[0]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": False}] * 60
         c.local("kill", "3")
         assert nodes[1]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": True}] * 60
-        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:2], "ready": True})
+        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:2], "ready": True, **cluster_id})
         c.local("kill", "2")
-        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:1], "ready": False})
+        wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls[:1], "ready": False, **cluster_id})
         c.local("kill", "1")
         c.local("start")
         assert nodes[2]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": True}] * 60

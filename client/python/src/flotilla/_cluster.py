@@ -22,6 +22,7 @@ PROBE_TIMEOUT = 2.0
 RESPONSE_TIMEOUT = 15.0  # A node responds within 10 s, so the connection is broken.
 SILENT_NODE_PENALTY = 15.0  # Another try at a silent node costs seconds, so the others come first.
 ADDRESSES_MAX_AGE = 60.0
+CHECK_MAX_AGE = 1.0  # After such a silence, another cluster may have taken over a learned address.
 BACKOFF_MIN, BACKOFF_MAX = 0.05, 1.0
 
 TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
@@ -29,6 +30,10 @@ TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
 
 class NoResponse(Exception):
     """A request has ended without a response, so its outcome is unknown."""
+
+
+class ForeignNode(Exception):
+    """A learned address leads elsewhere, as it can behind a mapped port."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +59,11 @@ class _Node:
     """The timeout of each request in flight, with the time of its start."""
     is_watched: bool = False
     is_reachable: bool = True
+    cluster: str | None = None
+    """Only of a learned address: the founding id of the cluster that has advertised it."""
+    checked_until: float = 0.0
+    """Until then, a learned address is known to lead to that cluster."""
+    check_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     def demote(self, penalty: float = 0.0) -> None:
         self.failed_at = max(self.failed_at, monotonic() + penalty)
@@ -124,9 +134,15 @@ class Cluster:
             async with asyncio.timeout(RESPONSE_TIMEOUT) as timeout:
                 node.pending[timeout] = monotonic()
                 try:
-                    return await self._exchange(node, call)
+                    await self._check(node)
+                    result = await self._exchange(node, call)
+                    node.is_reachable = True
+                    return result
                 finally:
                     del node.pending[timeout]
+        except ForeignNode as error:
+            node.demote(SILENT_NODE_PENALTY)
+            raise self._no_response(node, str(error)) from None
         except TimeoutError:
             node.demote(SILENT_NODE_PENALTY)
             raise self._no_response(node, "it is silent, stopping, or cut off from its cluster") from None
@@ -143,6 +159,7 @@ class Cluster:
         if node.is_reachable:
             log.warning("no response from %s: %s", node.url, reason)
         node.is_reachable = False
+        node.checked_until = 0.0
         self._learn_at = 0.0
         return NoResponse(f"{node.url}: {reason}")
 
@@ -161,7 +178,8 @@ class Cluster:
             await response.aread()
         finally:
             await response.aclose()
-        node.is_reachable = True
+        if monotonic() < node.checked_until:
+            node.checked_until = monotonic() + CHECK_MAX_AGE
         if response.status_code == 204:
             return {}
         if response.status_code == 401:
@@ -192,25 +210,55 @@ class Cluster:
         finally:
             node.is_watched = False
 
+    async def _check(self, node: _Node) -> None:
+        """Raises ForeignNode if a learned address leads to another cluster."""
+        if node.cluster is not None and monotonic() >= node.checked_until:
+            async with node.check_lock:
+                try:
+                    if monotonic() >= node.checked_until:
+                        await self._endpoints(node)
+                except ApiError as error:  # Another cluster's rejection must not end the call.
+                    raise ForeignNode(f"cannot check its cluster: {error}") from error
+
+    async def _endpoints(self, node: _Node) -> Json:
+        """Returns a node's /v1/endpoints. Raises ForeignNode like `_check`."""
+        endpoints = await self._exchange(node, Call("the nodes' addresses", "/v1/endpoints"))
+        if "founding_id" not in endpoints:
+            # A node of version 1.0 reveals it only as the start of its first topic's id, which needs a right.
+            with contextlib.suppress(ApiError):
+                topic = await self._exchange(node, Call("the cluster's id", "/v1/topics/__consumer_offsets"))
+                endpoints["founding_id"] = topic.get("id", "")[:16]
+        if node.cluster is not None:
+            is_same = endpoints.get("founding_id") == node.cluster
+            node.checked_until = monotonic() + CHECK_MAX_AGE if is_same else 0.0
+            if not is_same:
+                raise ForeignNode("the cluster advertises this address, but it does not lead to that cluster")
+        return endpoints
+
     async def _probe(self, node: _Node) -> bool:
         """Returns whether the node works, and learns the other nodes' addresses from it."""
         try:
             async with asyncio.timeout(PROBE_TIMEOUT):
-                endpoints = await self._exchange(node, Call("the nodes' addresses", "/v1/endpoints"))
-        except httpx.TransportError, OSError:  # TimeoutError is an OSError.
+                endpoints = await self._endpoints(node)
+        except httpx.TransportError, OSError, ForeignNode:  # TimeoutError is an OSError.
             return False
         except Error:  # A rejection also proves that the node runs.
             return True
         if endpoints["ready"]:
-            self._learn(node, endpoints["urls"])
+            self._learn(node, endpoints["urls"], endpoints.get("founding_id"))
         return bool(endpoints["ready"])
 
-    def _learn(self, source: _Node, urls: list[str]) -> None:
+    def _learn(self, source: _Node, urls: list[str], cluster: str | None) -> None:
         # Credentials that are meant for TLS must never be sent without it.
         allowed = "https://" if source.url.startswith("https://") else ("http://", "https://")
-        wanted = {source.url, *self._settings.urls, *(url for url in urls if url.startswith(allowed))}
-        new = list(wanted - {node.url for node in self._nodes})
+        learned = {source.url, *(url for url in urls if url.startswith(allowed))} if cluster else set()
+        self._nodes = [
+            node
+            for node in self._nodes
+            if node.cluster is None or (node.url in learned and node.cluster == cluster)
+        ]
+        new = list(learned - {node.url for node in self._nodes})
         random.shuffle(new)
-        self._nodes = [node for node in self._nodes if node.url in wanted]
-        self._nodes += [_Node(url, failed_at=monotonic()) for url in new]  # The current node stays in use.
+        # The current node stays in use.
+        self._nodes += [_Node(url, failed_at=monotonic(), cluster=cluster) for url in new]
         self._learn_at = monotonic() + ADDRESSES_MAX_AGE

@@ -206,6 +206,7 @@ static const struct field endpoints_fields[] = {
     STRING("urls", REQUIRED | LIST,
            "The URLs of the live nodes, on the listeners with the name of this one."),
     BOOLEAN("ready", REQUIRED, "False while this node is stopping or has no contact with a majority."),
+    STRING("founding_id", OPTIONAL, "Differs between any two clusters. Absent while a new cluster starts."),
     NAMED("Endpoints"),
 };
 
@@ -226,7 +227,8 @@ static void get_endpoints(struct api_call *call)
                                                (int)e->security == LISTENER_PLAINTEXT ? "http" : "https",
                                                e->host, (unsigned)e->port));
     }
-    api_respond(call, json_pack("{so sb}", "urls", urls, "ready", service_is_ready_for_clients(s)));
+    char id[VIEW_FOUNDING_ID_SIZE];
+    api_respond(call, json_pack("{so sb ss*}", "urls", urls, "ready", service_is_ready_for_clients(s), "founding_id", view_founding_id_text(s, id)));
 }
 
 const struct api_operation cluster_operations[] = {
