@@ -8,9 +8,12 @@ The fenced blocks of the page are:
               A command that ends in "# keeps running" gets its own terminal, and Ctrl-C at the end.
   `text`      Lines that such commands have printed by now, in any order. They must not print one of them more often than the page does.
 
+At the end, the services are killed, and get every order again. They must not repeat any work.
+
 The pages use the default ports, so the commands run in their own network namespace. Those that download run before that."""
 import argparse
 import collections
+import json
 import os
 import pathlib
 import re
@@ -19,7 +22,9 @@ import subprocess
 import sys
 import tempfile
 
+from compat.redelivery import await_idle, redeliver
 from support.install import NotInstalled, needs_release
+from support.tool import flotilla
 from support.wait import attempts
 
 TUTORIALS = pathlib.Path(__file__).resolve().parents[2] / "docs" / "tutorials"
@@ -27,6 +32,7 @@ FILE_NAME = re.compile(r"(?:#|//|<!--) ([\w./-]+\.\w+)(?: -->)?\n")
 DOWNLOADS = re.compile(r"python3 -m venv |\S*pip install |mvn |npm ")
 READ_ONLY = re.compile(r"flotilla (trace|queue list|queue dead list) ?")  # Repeated until the workers have caught up.
 TIMES = re.compile(r"\d{4}-\d\d-\d\d[T ][\d:.]+Z?|\+?\b[\d.]+ ?m?s\b")
+WORK = re.compile(r"^(?:mail|billing|stock|shipping)\b(?!: attempt).*", re.M)  # What the services print instead of working.
 TIMEOUT_S = 300  # Only for a hang. A JVM can take a minute to start on a busy machine.
 
 
@@ -71,6 +77,7 @@ class Terminal:
 
     def __init__(self, command):
         print("$", command, flush=True)
+        self.command = command
         self.log = tempfile.NamedTemporaryFile()
         self.process = subprocess.Popen(["bash", "-c", "exec " + command], stdin=subprocess.DEVNULL, stdout=self.log,
                                         stderr=subprocess.STDOUT, env=dict(os.environ, PYTHONUNBUFFERED="1"))
@@ -127,6 +134,24 @@ def follow(page, terminals):
     check_terminals()
 
 
+def crash_and_redrive(page, terminals):
+    services = re.findall(r"(\w+)(?:: \{topic:| --topic) orders", page.read_text())
+    await_idle(flotilla, [*services, "mail"])
+    if len(services) < 2 or not WORK.search(terminals[-1].read()):
+        sys.exit("FAILED: the last terminal must run at least two services")
+    terminals[-1].process.kill()
+    terminals[-1].process.wait()
+    for queue in services:
+        redeliver(flotilla, queue)
+    mails = json.loads(flotilla("queue", "describe", "mail", "--json"))["published"]
+    terminals[-1] = Terminal(terminals[-1].command)
+    await_idle(flotilla, [*services, "mail"])
+    if repeated := WORK.findall(terminals[-1].read()):
+        sys.exit(f"FAILED: after a crash and a redrive, the services repeat {repeated}")
+    if json.loads(flotilla("queue", "describe", "mail", "--json"))["published"] != mails:
+        sys.exit("FAILED: after a crash and a redrive, the services send a mail again")
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--build", required=True, type=os.path.abspath)
@@ -139,6 +164,7 @@ def main():
         terminals = []
         try:
             follow(page, terminals)
+            crash_and_redrive(page, terminals)
         finally:
             for terminal in reversed(terminals):
                 terminal.stop()

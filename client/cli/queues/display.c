@@ -231,8 +231,8 @@ static void print_headers(const struct flotilla_message *message)
     for (size_t i = 0; i < message->header_count; i++) {
         const struct flotilla_header *header = &message->headers[i];
         if (starts_with(header, HEADER_DEAD_PREFIX) || is_named(header, HEADER_DEATH) ||
-            is_named(header, HEADER_FIRST_DEATH) || is_named(header, HEADER_FIRST_POSITION) || is_named(header, HEADER_EDIT) ||
-            starts_with(header, HEADER_WAS_PREFIX))
+            is_named(header, HEADER_FIRST_DEATH) || is_named(header, HEADER_FIRST_POSITION) ||
+            is_named(header, HEADER_EDIT) || starts_with(header, HEADER_WAS_PREFIX))
             continue;
         char *name = text_of(header->key, header->key_size),
              *value = text_of(header->value, header->value_size);

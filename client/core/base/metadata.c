@@ -447,7 +447,8 @@ static bool is_successor(struct core *core, const Flotilla__MetadataResponse *m)
 }
 
 /* Returns true if the node belongs to the known cluster or to its successor. Otherwise closes the connection,
- * which protects against a bootstrap list that mixes clusters. Only a bootstrap address leads to a successor. */
+ * which protects against a bootstrap list that mixes clusters. Only a bootstrap address leads to a successor.
+ */
 static bool cluster_accepts(struct core *core, struct core_endpoint *e, const Flotilla__MetadataResponse *m)
 {
     const char *cluster_id = m->cluster_id;

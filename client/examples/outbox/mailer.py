@@ -13,8 +13,9 @@ from confluent_kafka import Consumer, KafkaException
 
 def send_mail(event_id, email):
     """Requests the mail. The mail service must ignore a request whose idempotency key it has already accepted."""
+    key = f"welcome/{event_id}"  # Another service may send its own mail for the same event.
     request = urllib.request.Request(os.environ["MAIL_URL"], json.dumps({"to": email, "subject": "Welcome"}).encode(),
-                                     {"Content-Type": "application/json", "Idempotency-Key": event_id})
+                                     {"Content-Type": "application/json", "Idempotency-Key": key})
     urllib.request.urlopen(request, timeout=60).close()
 
 

@@ -7,7 +7,6 @@
 #include "node/frontend/http/registry/confluent.h"
 #include "node/monitor/host_health.h"
 #include "node/monitor/metrics/scrape.h"
-#include "node/service/metadata_view.h"
 #include "node/service/admin/stopping.h"
 #include "node/service/metadata_view.h"
 #include "node/session/authorize.h"

@@ -70,7 +70,8 @@ static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__Recor
            last->failures == next->failures && last->is_failure_reported == next->is_failure_reported &&
            last->state == next->state && last->due_ms == next->due_ms &&
            last->deadline_ms == next->deadline_ms && last->base_timestamp_ms == next->base_timestamp_ms &&
-           last->is_log_append_time == next->is_log_append_time && last->first_timestamp_ms == next->first_timestamp_ms;
+           last->is_log_append_time == next->is_log_append_time &&
+           last->first_timestamp_ms == next->first_timestamp_ms;
 }
 
 void output_add_record(struct output *o, const struct cached_record *record, const struct range *range)

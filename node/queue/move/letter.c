@@ -239,7 +239,8 @@ static void add_first_position(struct letter *letter, const struct letter_input 
         return;
     snprintf(letter->first_position, sizeof(letter->first_position), "%s:%" PRIu32 ":%" PRId64 ":%" PRId64,
              input->queue, input->partition,
-             input->departure->offset + (input->is_from_inbox ? INBOX_FIRST_OFFSET : 0), record->timestamp_ms);
+             input->departure->offset + (input->is_from_inbox ? INBOX_FIRST_OFFSET : 0),
+             record->timestamp_ms);
     add_text(letter, HEADER_FIRST_POSITION, letter->first_position);
 }
 

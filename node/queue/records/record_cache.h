@@ -43,9 +43,9 @@ struct cached_record {
      * no reference of its own. */
     struct record_run run;
     struct slice encoded;
-    bool is_reopened; /* Only served_queue_read sets it. The timestamp is then that of a redrive. */
+    bool is_reopened;           /* Only served_queue_read sets it. The timestamp is then that of a redrive. */
     int64_t first_timestamp_ms; /* If `is_reopened`: the timestamp of the record itself. */
-    int64_t hole_end; /* Set instead of the other fields for an offset without a record. */
+    int64_t hole_end;           /* Set instead of the other fields for an offset without a record. */
 };
 
 enum { RECORD_LOADING = 1 };

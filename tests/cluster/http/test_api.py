@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 import urllib.parse
+import urllib.request
 
 from support import ROOT
 from support.cases import run_cases
@@ -190,6 +191,9 @@ def test_keys_and_endpoints_follow_failures():
         nodes, urls = [Client(address) for address in c.addresses], ["http://" + address for address in c.addresses]
         cluster_id = {"founding_id": nodes[1]("GET", "/topics/__consumer_offsets")["id"][:16]}  # The libraries rely on it during an upgrade.
         wait_until(lambda: nodes[0]("GET", "/endpoints") == {"urls": urls, "ready": True, **cluster_id})
+        for id, allowed in (cluster_id["founding_id"], "*"), ("0" * 16, None):  # The console's probe reads only its own cluster.
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{urls[2]}/livez?founding_id={id}") as response:
+                assert response.headers["Access-Control-Allow-Origin"] == allowed
         nodes[0]("PUT", "/queues/q", {"settings": {"partitions": "6"}})  # Each node leads some.
         batch = {"messages": [{"idempotency_key": str(i)} for i in range(60)]}
         assert nodes[0]("POST", "/queues/q/messages/batch", batch)["results"] == [{"duplicate": False}] * 60

@@ -16,6 +16,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
+from compat.harness import Cluster
 from compat.program import TIMEOUT_S, same
 from compat.secure import Failure, check
 from support.wait import waiter
@@ -162,6 +163,12 @@ class Case(contextlib.ExitStack):
     def dead_error(self, queue):
         return self.messages(queue + ".dead", 1)[0]["headers"].get("flotilla-dead-error", "")
 
+    def other_cluster(self):
+        """Starts a second cluster, and returns a case for it."""
+        cluster = Cluster(self.cluster.environment["PATH"].split(":")[0], {}, nodes=1)
+        self.callback(cluster.destroy)
+        return self.enter_context(Case(self.language, self.command, cluster))
+
     def gate(self):
         """Returns a step that waits, and the function that lets it continue."""
         path = os.path.join(self.directory, "gate-%d" % next(numbers))
@@ -201,7 +208,7 @@ class Proxy(http.server.ThreadingHTTPServer):
                 response = connection.getresponse()
                 content = response.read()
             if operation == "endpoints":
-                content = json.dumps(dict(json.loads(content), urls=[proxy.url])).encode()
+                content = json.dumps({name: value for name, value in dict(json.loads(content), urls=proxy.advertised).items() if name != proxy.hidden}).encode()
             with proxy.lock:
                 if proxy.loses(operation, body, content):
                     proxy.lost[operation] += 1
@@ -222,6 +229,7 @@ class Proxy(http.server.ThreadingHTTPServer):
         self.target, self.loses, self.url = urllib.parse.urlsplit(target).netloc, loses, "http://%s:%d" % self.server_address
         self.lock, self.seen, self.lost, self.is_open = threading.Lock(), collections.Counter(), collections.Counter(), threading.Event()
         self.is_open.set()
+        self.advertised, self.hidden = [self.url], None  # The URLs in /v1/endpoints, and a member that it lacks.
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def handle_error(self, *_):

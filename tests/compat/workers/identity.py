@@ -1,12 +1,17 @@
 """The scenarios in which different messages could become one. They account for what the application has sent: see `accounted`."""
 import json
+import pathlib
 import re
 import signal
+import subprocess
+import time
 
 from compat.program import has, same
+from compat.redelivery import await_idle, redeliver
 from compat.secure import check
 from compat.workers.case import path_of, wait_until
 from compat.workers.scenarios import CRASH, fail, first_response_of, rejection, scenario, steps
+from support.install import TREE
 
 
 def send(to, text="$queue: $body", id="$id", op="send", **more):
@@ -241,6 +246,103 @@ def letters_of_two_services_in_one_queue_are_two_jobs(case):
     case.cluster.flotilla("queue", "move", failures, manual, "--yes")
     serve(case, manual, 2, [send(alerts, "$body")])
     same(sorted(message["value"] for message in case.messages(alerts, 4)), ["moved", "moved", "read there", "read there"])
+
+
+@scenario()
+def job_without_an_id_keeps_its_id_through_redrives(case):
+    topic, mail = case.topic(partitions=2), case.queue()
+    own, attached, inbox = case.queue(partitions=2), case.queue(topic=topic), case.queue(topic=case.topic())
+    for queue in own, inbox:
+        put(case, queue, "order")
+    case.api("POST", "/topics/%s/records" % topic, {"value": "order", "partition": 1, "headers": {"flotilla-first-position": "forged"}})
+    for queue in own, attached, inbox:
+        worker = case.worker(queue, steps=[[send(mail), rejection("not yet")]])
+        for count, body in enumerate([None, None, "repaired", None, "repaired again"], 1):
+            worker.started(count)
+            edit(case, queue, value=body) if body else redrive(case, queue)
+        ids = [job["id"] for job in worker.started(6)]
+        same(ids, ids[:1] * 6)
+        has(ids[0], "^%s:" % queue)
+    accounted(case, mail, [queue + ": order" for queue in (own, attached, inbox)])
+
+
+@scenario()
+def equal_letters_without_ids_stay_different_jobs(case):
+    queue, other, mail = case.queue(), case.queue(), case.queue()
+    for each in queue, queue, other:
+        put(case, each, "order")
+    ids = [job["id"] for job in case.worker(queue, steps=[[rejection("no")]]).started(2)]
+    redrive(case, queue, "--to", other, count=2)
+    moved = {job["id"] for job in serve(case, other, 3, [send(mail)]).started(3)}
+    same((len(moved), set(ids) < moved), (3, True))
+    case.messages(mail, 3)
+
+
+@scenario()
+def readme_is_right_with_two_services_a_crash_and_a_redrive(case):
+    folder, fence, suffix = ("typescript", "```ts", ".ts") if case.language == "typescript" else ("python", "```python", ".py")
+    example = pathlib.Path(TREE, "client", folder, "README.md").read_text().split(fence)[1].split("```")[0]
+    flotilla, services, project = case.cluster.flotilla, ["billing", "shipping"], pathlib.Path(case.command[1]).parent
+    flotilla("topic", "create", "orders", "--partitions", "1")
+    flotilla("queue", "create", "mail")
+    programs = [project / ("%s-%s%s" % (case.language, queue, suffix)) for queue in services]
+    for queue, program in zip(services, programs):
+        flotilla("queue", "create", queue, "--topic", "orders")
+        program.write_text(example.replace('"billing"', '"%s"' % queue))
+    for orders in 2, 4:  # Each program publishes one.
+        processes = [subprocess.Popen([case.command[0], program], env=case.cluster.environment) for program in programs]
+        try:
+            wait_until(lambda: case.api("GET", "/queues/mail")["ready"] >= 2 * orders, lambda: "a mail is missing")
+            await_idle(flotilla, services)
+        finally:
+            for process in processes:
+                process.kill()
+                process.wait()
+        same([json.loads(mail["value"]) for mail in case.messages("mail", 2 * orders)], [{"to": "a@example.com"}] * 2 * orders)
+        for queue in services:
+            redeliver(flotilla, queue)
+
+
+# ---- clusters ----
+
+@scenario()
+def client_stays_with_its_cluster(case):
+    other = case.other_cluster()
+    for hidden in None, "founding_id":  # Nodes of version 1.0 do not report it.
+        queue, named, learned = case.queue(), case.proxy(), other.proxy()
+        other.api("PUT", path_of(queue), {"settings": {}})
+        foreign, named.advertised, named.hidden, learned.hidden = learned.target, [learned.url], hidden, hidden
+        learned.advertised = [learned.url]
+        caller, sent = case.caller(), []
+
+        def begin():
+            sent.append("message %d" % len(sent))
+            return caller.begin("send", queue, text=sent[-1])
+
+        def send_during_an_outage():
+            """The named address returns once the client has asked the learned one."""
+            named.is_open.clear()
+            before, call = sum(learned.seen.values()), begin()
+            wait_until(lambda: sum(learned.seen.values()) > before, lambda: "the client does not try the learned address")
+            named.is_open.set()
+            caller.result(call)
+
+        caller.result(begin())
+        time.sleep(1)  # Learning has no visible end.
+        send_during_an_outage()
+
+        learned.target = named.target  # Now the address leads to the same cluster, so a new client must use it.
+        caller = case.caller()
+        caller.result(begin())
+        time.sleep(1)
+        named.is_open.clear()
+        caller.result(begin())
+
+        learned.target = foreign  # The other cluster takes the address over, and no request fails meanwhile.
+        time.sleep(1.5)
+        send_during_an_outage()
+        accounted(case, queue, sent)
+        other.figures(queue, published=0)
 
 
 # ---- results ----

@@ -1,10 +1,12 @@
 """Tests what only the Python library has. pytest runs this file in a project with the installed package."""
 import asyncio
+import concurrent.futures
 import contextlib
 import http.server
 import multiprocessing
 import pathlib
 import pickle
+import random
 import subprocess
 import sys
 import threading
@@ -33,14 +35,47 @@ def dead_error(node):
     return node.wait_for_messages("once.dead")[0].headers["flotilla-dead-error"]
 
 
-def test_readme_example_runs_as_written(flotilla_dev):
-    example = (pathlib.Path(__file__).parents[3] / "client/python/README.md").read_text().split("```python")[1].split("```")[0]
-    with subprocess.Popen([sys.executable, "-c", example]) as process:
-        try:
-            assert flotilla_dev.wait_for_messages("mail", timeout=60)[0].json() == {"to": "a@example.com"}
-        finally:
-            process.terminate()
-    assert process.returncode == 0
+def test_threads_of_a_handler_send_for_its_job(flotilla_dev):
+    app, pool = flotilla.Client(), concurrent.futures.ThreadPoolExecutor(1)
+
+    def serve(job):
+        thread = threading.Thread(target=lambda: app.send("mail", job.queue + " reads", id=f"{job.id}/1"))
+        thread.start()
+        thread.join()
+        pool.submit(app.send, "mail", job.queue + " passes", id=job.id).result()
+
+    for queue in "billing", "once":
+        app.worker(queue)(serve)
+    with app, pool, app.running():
+        for queue in "billing", "once":
+            app.send(queue, "order", id="order-1")
+        mails = flotilla_dev.wait_for_messages("mail", 4)
+    assert sorted(mail.text for mail in mails) == ["billing passes", "billing reads", "once passes", "once reads"]
+
+
+def test_other_threads_do_not_send_for_a_running_job(flotilla_dev):
+    app, started, may_end = flotilla.Client(), threading.Event(), threading.Event()
+    app.worker("once")(lambda job: (started.set(), may_end.wait(60)))
+    with app, app.running():
+        app.send("once", "order", id="order-1")
+        assert started.wait(60)
+        result = app.send("once", "order", id="order-1")
+        may_end.set()
+    assert (result.id, result.duplicate) == ("order-1", True)
+
+
+def test_random_ids_ignore_the_seed(flotilla_dev):
+    for _ in range(2):
+        random.seed(1)
+        shared.send("mail", "the same")
+    assert len(flotilla_dev.wait_for_messages("mail", 2)) == 2
+
+
+def test_returned_result_of_a_send_is_an_empty_reply(flotilla_dev):
+    app = flotilla.Client()
+    app.worker("once")(lambda job: job.send("mail", ""))
+    with app, app.running():
+        assert app.request("once", "").body == b""
 
 
 @pytest.mark.parametrize("text", ["first", "second"])

@@ -41,6 +41,13 @@ test("a generator does not acknowledge its job", async (t) => {
     assert.match(headers["flotilla-dead-error"], /^TypeError: the handler returned a generator/);
 });
 
+test("the returned result of a send is an empty reply", async (t) => {
+  const { client, node } = await start(t);
+  assert.ok((await fetch(`${node.url}/v1/queues/mail`, { method: "PUT", body: "{}" })).ok);
+  void client.worker("jobs", (job) => job.send("mail", "")).run();
+  assert.equal((await client.request("jobs", "")).text, "");
+});
+
 test("an invalid message fails alone in its batch", async (t) => {
   const { client } = await start(t);
   const options = [{}, { priority: 300 }, {}, { headers: { name: "\ud800" } }, { id: "é\n".repeat(200) }];

@@ -273,6 +273,7 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
         topic_list[m.n_topics++] = topic;
     }
     m.cluster_id = "model";
+    m.founding_id = b->founding_ids[s->node - 1];
     m.nodes = node_list;
     m.n_nodes = node_count;
     m.topics = topic_list;
@@ -579,6 +580,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         hello.version = 1;
         hello.node_id = s->broker->id_offset + s->node;
         hello.cluster_id = "model";
+        hello.founding_id = s->broker->founding_ids[s->node - 1];
         broker_access_hello(s, &hello);
         send_response(s, head, &hello.base);
         break;

@@ -54,11 +54,11 @@ struct broker_member {
     struct broker_session *session; /* The session on which the member joined, or NULL. */
     bool is_known;
     int64_t epoch;
-    int64_t reported_epoch; /* The epoch in the member's last heartbeat. */
-    int64_t joined_epoch;   /* The epoch at which it last joined as a new member. */
+    int64_t reported_epoch;  /* The epoch in the member's last heartbeat. */
+    int64_t joined_epoch;    /* The epoch at which it last joined as a new member. */
     int64_t requested_epoch; /* The epoch in its last join. */
-    uint32_t assigned;      /* Bit mask of the assigned partitions. */
-    uint32_t owned;         /* Bit mask of the partitions that the member last reported as owned. */
+    uint32_t assigned;       /* Bit mask of the assigned partitions. */
+    uint32_t owned;          /* Bit mask of the partitions that the member last reported as owned. */
     /* Bit mask of revoked partitions that the member has not confirmed releasing. It may still own them even
      * if they are not in `owned`. */
     uint32_t revoking;
@@ -110,6 +110,7 @@ struct broker {
     struct broker_partition partitions[BROKER_MAX_PARTITIONS];
     struct broker_partition offsets; /* The only partition of __consumer_offsets. */
     uint16_t ports[BROKER_NODES];
+    uint64_t founding_ids[BROKER_NODES];
     uint32_t
         id_offset; /* Is added to the node ids in handshakes and node lists, but not to those of leaders. */
     /* Further nodes in the metadata, at the port of node 0: the cores 1 to 63 of hosts 1, 2 and so on. */

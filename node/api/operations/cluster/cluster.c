@@ -228,7 +228,8 @@ static void get_endpoints(struct api_call *call)
                                                e->host, (unsigned)e->port));
     }
     char id[VIEW_FOUNDING_ID_SIZE];
-    api_respond(call, json_pack("{so sb ss*}", "urls", urls, "ready", service_is_ready_for_clients(s), "founding_id", view_founding_id_text(s, id)));
+    api_respond(call, json_pack("{so sb ss*}", "urls", urls, "ready", service_is_ready_for_clients(s),
+                                "founding_id", view_founding_id_text(s, id)));
 }
 
 const struct api_operation cluster_operations[] = {

@@ -188,8 +188,10 @@ static void settle_delivered(struct lease_poll *poll, const struct taken_run *ru
 static size_t deliver_run(struct lease_poll *poll, const struct taken_run *run, bool *is_wanted)
 {
     struct run_reader reader = {0};
-    struct delivery d = {
-        .failures = run->failures, .owner = run->bytes.owner, .deadline_ms = run->deadline_ms, .first_timestamp_ms = run->first_timestamp_ms};
+    struct delivery d = {.failures = run->failures,
+                         .owner = run->bytes.owner,
+                         .deadline_ms = run->deadline_ms,
+                         .first_timestamp_ms = run->first_timestamp_ms};
     size_t bytes = 0;
     run_reader_start(&reader, &run->run, run->bytes.data, run->bytes.size);
     while (run_reader_next(&reader, &d.record) > 0) {
@@ -324,7 +326,7 @@ static int keep_runs(struct lease_poll *poll, const Flotilla__QueueResult *resul
                                   .delivery = wire->deliveries,
                                   .failures = wire->failures,
                                   .deadline_ms = wire->deadline_ms,
-.first_timestamp_ms = wire->first_timestamp_ms,
+                                  .first_timestamp_ms = wire->first_timestamp_ms,
                                   .sequence = result->settles_by_position ? sequence : 0,
                                   .bytes = slice_sub(*payload, at, wire->size)};
         list_push(&poll->runs, &run->node);

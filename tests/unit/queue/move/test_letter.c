@@ -13,6 +13,7 @@ struct composition {
     const char *error;
     struct queue_settings settings;
     const char *cycle_queue; /* The result ends in "cycle" if the letter would complete one in this queue. */
+    bool adds_first_position, is_from_inbox;
 };
 
 static size_t parse_headers(const char *lines, char text[TEXT_SIZE], struct record_header *headers)
@@ -51,7 +52,9 @@ static const char *compose(struct composition c)
     struct slice envelope = envelope_of(&c.settings, memory);
     struct letter letter = {0};
     letter_compose(&letter,
-                   &(struct letter_input){&record, &departure, "q", &envelope, .target = LETTER_TO_QUEUE});
+                   &(struct letter_input){&record, &departure, "q", &envelope, .target = LETTER_TO_QUEUE,
+                                          .is_from_inbox = c.is_from_inbox,
+                                          .adds_first_position = c.adds_first_position});
     assert_ptr_equal(letter.record.key, record.key);
     assert_int_equal(letter.record.timestamp_ms, 50);
 
@@ -99,6 +102,17 @@ TEST(test_dead_letter_repeated_death_moves_to_front_and_counts)
         "~first-death: x\n~death: queue=q&reason=rejected&count=5&time=7\n"
         "~death: queue=wait&reason=expired&count=1\n~dead-queue: q\n~dead-reason: "
         "rejected\n~dead-deliveries: 3\n~dead-chain: 1\n");
+}
+
+TEST(test_letter_without_an_id_keeps_its_first_position)
+{
+    assert_contains(COMPOSE("", DEATH_REJECTED, .adds_first_position = true), "~first-position: q:0:0:1\n");
+    assert_string_equal(COMPOSE("message-id: \n", .adds_first_position = true),
+                        "message-id: \n~first-position: q:0:0:1\n");
+    assert_null(strstr(COMPOSE("", .adds_first_position = true, .is_from_inbox = true), "q:0:0:"));
+    assert_string_equal(COMPOSE("~first-position: p\n", .adds_first_position = true), "~first-position: p\n");
+    assert_string_equal(COMPOSE("message-id: m\n", .adds_first_position = true), "message-id: m\n");
+    assert_string_equal(COMPOSE("a: 1\n~dead-queue: p\n", .adds_first_position = true), "a: 1\n");
 }
 
 TEST(test_dead_letter_history_at_limit_drops_the_oldest)

@@ -264,6 +264,36 @@ TEST(test_client_follows_cluster_whose_nodes_are_all_replaced)
     teardown(f);
 }
 
+TEST(test_learned_address_is_never_ready_while_it_leads_to_another_cluster_of_the_same_name)
+{
+    struct fixture *f = setup();
+
+    for (unsigned i = 0; i < 300 && !reaches_all_nodes(&f->n); i++)
+        network_run(&f->n, 100 * MS);
+    struct core_endpoint *learned = core_node_endpoint(f->n.core, 2);
+    const uint64_t last_ready = learned->connection;
+    learned->is_bootstrap = false;
+    f->n.core->metadata.founding_id = 7;
+    network_kill_all(&f->n);
+    for (unsigned i = 0; i < BROKER_NODES; i++)
+        f->n.broker.founding_ids[i] = i == 1 ? 8 : 7;
+    network_revive_all(&f->n);
+    for (unsigned i = 0; i < 100; i++) {
+        core_metadata_need(f->n.core);
+        network_run(&f->n, 100 * MS);
+    }
+    assert_int_equal(learned->connection, last_ready);
+    assert_non_null(strstr(learned->reason, "belongs to another cluster"));
+
+    f->n.broker.founding_ids[1] = 7;
+    for (unsigned i = 0; i < 300 && !reaches_all_nodes(&f->n); i++) {
+        core_metadata_need(f->n.core);
+        network_run(&f->n, 100 * MS);
+    }
+    assert_true(reaches_all_nodes(&f->n));
+    teardown(f);
+}
+
 TEST(test_client_knows_2048_nodes_but_contacts_one_core_of_each_host)
 {
     struct fixture *f = setup();
