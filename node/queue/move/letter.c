@@ -229,13 +229,15 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
                  message_position_format(letter->position, input->partition, departure->offset));
 }
 
-/* A dead letter that lacks the header has died at a lower feature level, and its position is lost. */
+/* A move needs the header only if a consumer has seen the position. A dead letter that lacks it has died at a
+ * lower feature level, and its position is lost. */
 static void add_first_position(struct letter *letter, const struct letter_input *input)
 {
     const struct record *record = input->record;
     const struct record_header *id = message_header(record, HEADER_MESSAGE_ID);
     if ((id != NULL && id->value_size > 0) || message_header(record, HEADER_FIRST_POSITION) != NULL ||
-        (input->departure->reason == 0 && message_header(record, HEADER_DEAD_QUEUE) != NULL))
+        (input->departure->reason == 0 &&
+         (input->departure->deliveries == 0 || message_header(record, HEADER_DEAD_QUEUE) != NULL)))
         return;
     snprintf(letter->first_position, sizeof(letter->first_position), "%s:%" PRIu32 ":%" PRId64 ":%" PRId64,
              input->queue, input->partition,

@@ -279,6 +279,16 @@ def equal_letters_without_ids_stay_different_jobs(case):
 
 
 @scenario()
+def failing_job_without_an_id_keeps_its_id_through_a_move(case):
+    queue, other = case.queue(), case.queue()
+    put(case, queue, "order")
+    [job] = case.worker(queue, steps=[[{"do": "retry", "after": 3600}]]).started(1)
+    case.figures(queue, delayed=1)
+    case.cluster.flotilla("queue", "move", queue, other, "--yes")
+    same(case.worker(other).started(1)[0]["id"], job["id"])
+
+
+@scenario()
 def readme_is_right_with_two_services_a_crash_and_a_redrive(case):
     folder, fence, suffix = ("typescript", "```ts", ".ts") if case.language == "typescript" else ("python", "```python", ".py")
     example = pathlib.Path(TREE, "client", folder, "README.md").read_text().split(fence)[1].split("```")[0]
