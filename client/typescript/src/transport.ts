@@ -209,7 +209,8 @@ export class Transport {
       .exchange<{ id?: string }>(url, { path: "/v1/topics/__consumer_offsets" }, signal)
       .then(({ id }) => id?.slice(0, 16))
       .catch((error: unknown) => {
-        if (!(error instanceof FlotillaError) || error.status === undefined) throw error;
+        const status = error instanceof FlotillaError ? error.status : undefined;
+        if (status === undefined || TRANSIENT_STATUSES.has(status)) throw error;
         return undefined;
       });
     if (this.configured.includes(url) || (this.#cluster && endpoints.founding_id === this.#cluster))

@@ -217,7 +217,10 @@ class Cluster:
                 try:
                     if monotonic() >= node.checked_until:
                         await self._endpoints(node)
-                except ApiError as error:  # Another cluster's rejection must not end the call.
+                except ApiError as error:
+                    if error.status in TRANSIENT_STATUSES:
+                        raise
+                    # Another cluster's rejection must not end the call.
                     raise ForeignNode(f"cannot check its cluster: {error}") from error
 
     async def _endpoints(self, node: _Node) -> Json:
@@ -225,9 +228,12 @@ class Cluster:
         endpoints = await self._exchange(node, Call("the nodes' addresses", "/v1/endpoints"))
         if "founding_id" not in endpoints:
             # A node of version 1.0 reveals it only as the start of its first topic's id, which needs a right.
-            with contextlib.suppress(ApiError):
+            try:
                 topic = await self._exchange(node, Call("the cluster's id", "/v1/topics/__consumer_offsets"))
                 endpoints["founding_id"] = topic.get("id", "")[:16]
+            except ApiError as error:
+                if error.status in TRANSIENT_STATUSES:
+                    raise
         if node.cluster is not None:
             is_same = endpoints.get("founding_id") == node.cluster
             node.checked_until = monotonic() + CHECK_MAX_AGE if is_same else 0.0
