@@ -213,6 +213,32 @@ def two_messages_with_one_id_in_one_attempt_fail(case):
 
 
 @scenario()
+def later_attempt_sends_a_duplicate_whatever_its_key_and_body(case):
+    queue, topic, mail = case.queue(), case.topic(partitions=8), case.queue(partitions=8)
+    audit = case.queue(topic=topic)
+    attempts = [[send(mail, "$attempt", key=key), send(topic, "$attempt", op="publish", key=key), fail("again")] for key in "abcd"]
+    put(case, queue, "order")
+    worker = serve(case, queue, 1, *attempts, [])
+    same([result["duplicate"] for result in worker.select(8, ok=True)], [False] * 2 + [True] * 6)
+    for target in mail, audit:
+        accounted(case, target, ["1"])
+
+
+@scenario()
+def reused_id_is_rejected_without_a_retry(case):
+    topic, queue, proxy = case.topic(), case.queue(), case.proxy()
+    audit, caller = case.queue(topic=topic), case.caller()
+    for op, to in ("send", queue), ("publish", topic):
+        caller.call(op, to, text="version 1", id="customer-7")
+        for fields in {"text": "version 2"}, {"text": "version 1", "key": "k"}:
+            same(caller.outcome(op, to, id="customer-7", **fields).get("code"), "id_reused")
+        same(caller.outcome(op, to, text="version 1", id="customer-7", headers={"try": "2"})["duplicate"], True)
+    same((proxy.seen["batch"], proxy.seen["records"]), (4, 4))
+    for target in queue, audit:
+        accounted(case, target, ["version 1"])
+
+
+@scenario()
 def crash_and_redrive_send_nothing_twice(case):
     topic, mail = case.topic(), case.queue()
     services = [case.queue(topic=topic, lease="2s"), case.queue(lease="2s")]
