@@ -121,7 +121,7 @@ class Core:
 
 def _result(record: Json, response: Json) -> SendResult:
     position = response.get("partition"), response.get("offset")
-    return SendResult(record["headers"]["message-id"], response["duplicate"], *position)
+    return SendResult(record["headers"]["message-id"], response.get("duplicate", False), *position)
 
 
 def _idempotency_key(record: Json) -> dict[str, str]:
