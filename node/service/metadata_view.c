@@ -12,7 +12,6 @@
 #include "node/partition/removal.h"
 #include "node/partition/skips.h"
 #include "node/partition/transactions.h"
-#include "node/queue/routing/declined.h"
 #include "node/service/name_gate.h"
 #include "node/session/authorize.h"
 #include "node/storage/disk_reserve.h"
@@ -450,18 +449,6 @@ const struct queue_meta *view_stream_of_topic(const struct session *session, con
 bool view_topic_is_implied(const struct session *session, const struct topic_meta *topic)
 {
     return topic_is_implied_by_stream(view_metadata(session->service), topic);
-}
-
-bool view_dead_letter_queue(const struct session *session, const struct queue_meta *q,
-                            char name[QUEUE_NAME_MAX + 1])
-{
-    const struct queue_meta *keeper;
-    if (queue_dead_letter_target(q, name))
-        return true;
-    if (q->settings.dead_letter != DEAD_LETTER_DROP || !declined_are_kept(q))
-        return false;
-    queue_dead_letter_name(q->name, &(struct queue_settings){0}, name);
-    return view_queue_by_name(session, q->vhost, name, &keeper) && keeper != NULL;
 }
 
 const char *view_queue_topic_name(const struct session *session, const struct queue_meta *q)

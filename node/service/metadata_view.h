@@ -20,7 +20,6 @@
 #include "node/partition/cleaner/cleaner_view.h"
 #include "node/service/service.h"
 #include "proto/node_id.h"
-#include "proto/queue/message.h"
 
 /* Returns the metadata without any check. Frontends must not call it (tests/style/test_includes.sh). */
 const struct metadata *view_metadata(const struct service *s);
@@ -213,10 +212,6 @@ const struct queue_meta *view_stream_of_topic(const struct session *session, con
 bool view_topic_is_implied(const struct session *session, const struct topic_meta *topic);
 /* Returns the name of the topic of a stream or an attached queue that the session may describe. */
 const char *view_queue_topic_name(const struct session *session, const struct queue_meta *q);
-/* Returns true and the name of the queue that has the dead letters of `q`. If `q` drops them by a protocol's
- * default, that can still be the queue for the copies that it has declined. */
-bool view_dead_letter_queue(const struct session *session, const struct queue_meta *q,
-                            char name[QUEUE_NAME_MAX + 1]);
 /* Returns the clear value of a queue's setting, which may be in `out`, or NULL if it is not set or this node
  * cannot decrypt it. A URL that may hold a token is also NULL, unless the session may read the queue. */
 const char *view_queue_setting(const struct session *session, const struct queue_meta *q, const char *name,

@@ -1,4 +1,5 @@
 /* Shows a session the definitions that it may describe; see definitions.h. */
+#include "node/queue/routing/declined.h"
 #include "node/service/metadata_view.h"
 #include "node/service/queue_access.h"
 #include "node/service/queues/definitions/definition_op.h"
@@ -45,6 +46,18 @@ bool view_queue_by_name(const struct session *session, const char *vhost, const 
         return false;
     *q = metadata_queue(view_metadata(session->service), vhost, name);
     return true;
+}
+
+bool view_dead_letter_queue(const struct session *session, const struct queue_meta *q,
+                            char name[QUEUE_NAME_MAX + 1])
+{
+    const struct queue_meta *keeper;
+    if (queue_dead_letter_target(q, name))
+        return true;
+    if (q->settings.dead_letter != DEAD_LETTER_DROP || !declined_are_kept(q))
+        return false;
+    queue_dead_letter_name(q->name, &(struct queue_settings){0}, name);
+    return view_queue_by_name(session, q->vhost, name, &keeper) && keeper != NULL;
 }
 
 const struct exchange_meta *view_exchange(const struct session *session, const char *vhost, const char *name)

@@ -146,6 +146,10 @@ bool view_has_queue(const struct service *s, const char *vhost, const char *name
 /* Returns false if the session may not describe this name. Otherwise sets `*q` to the queue, or to NULL. */
 bool view_queue_by_name(const struct session *session, const char *vhost, const char *name,
                         const struct queue_meta **q);
+/* Returns true and the name of the queue that has the dead letters of `q`. If `q` drops them by a protocol's
+ * default, that can still be the queue for the copies that it has declined. */
+bool view_dead_letter_queue(const struct session *session, const struct queue_meta *q,
+                            char name[QUEUE_NAME_MAX + 1]);
 const struct exchange_meta *view_exchange(const struct session *session, const char *vhost, const char *name);
 void view_each_vhost(const struct session *session, void (*each)(void *data, const char *vhost), void *data);
 /* Also visits the virtual hosts that a client may not list, for a search in all. Their names must not reach a

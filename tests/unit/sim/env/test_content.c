@@ -84,8 +84,8 @@ TEST(test_write_to_shared_page_does_not_affect_other_copy)
     prng_init(&prng, 1);
     for (unsigned i = 0; i < ROUNDS; i++)
         run_random_operations(live, durable, &prng);
-    content_close(&live->content);
-    content_close(&durable->content);
+    content_clear(&live->content);
+    content_clear(&durable->content);
     free(live);
     free(durable);
 }
