@@ -15,6 +15,7 @@ const ID_BYTES_MAX = 255;
 const JOB_PREFIX = "flotilla-job:";
 /** A node relies on such a UUID to be used by one call only. */
 const RANDOM_PREFIX = "f107111a";
+export const TRACE_HEADERS = ["traceparent", "tracestate", "b3"];
 
 export interface Destination {
   kind: "queue" | "topic";
@@ -68,7 +69,11 @@ export class Attempt {
   /** Throws if the id names another message. Returns a function that frees the id again. */
   claim(destination: Destination, wanted: string, record: NewRecord): () => void {
     const name = JSON.stringify([destination, wanted]);
-    const content = digest(JSON.stringify({ ...record, headers: undefined }));
+    // No node compares the messages of a job, so their headers count here. A tracer changes its own.
+    const headers = Object.entries(wanted.includes(this.jobId) ? record.headers : {})
+      .filter(([header, value]) => value !== undefined && !TRACE_HEADERS.includes(header))
+      .sort();
+    const content = digest(JSON.stringify({ ...record, headers }));
     const claim = this.#claims.getOrInsert(name, { content, calls: 0 });
     if (!claim.content.equals(content)) {
       const what = `this job has already sent a different message with the id ${JSON.stringify(wanted)}`;

@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { kindOf } from "./arguments.js";
-import { Attempt } from "./identity.js";
+import { Attempt, TRACE_HEADERS } from "./identity.js";
 import { headerBytes, Message, type Reply, sendable, type SendResult, type StoredRecord } from "./message.js";
 import type { PublishOptions, RequestOptions, Sender, SendOptions } from "./sender.js";
 
@@ -14,7 +14,7 @@ export type Delivery = StoredRecord & {
   attempts_left?: number;
 };
 
-const INHERITED_HEADERS = ["correlation-id", "traceparent", "tracestate", "b3"];
+const INHERITED_HEADERS = ["correlation-id", ...TRACE_HEADERS];
 /** These identify, route or schedule one message. A handler may well choose the lifetime that its job has. */
 const OWN_HEADER = /^(message-id$|reply-to$|flotilla-(?!ttl$))/;
 const BODY_HEADERS = ["content-type", "content-encoding"];

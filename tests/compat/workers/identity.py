@@ -197,14 +197,15 @@ def two_messages_with_one_id_in_one_attempt_fail(case):
     for id in "$id", "own":
         for op, to in ("send", mail), ("publish", topic):
             first = send(to, id, id=id, op=op, may_fail=True)
-            calls += [{**first, "n": "stored"}, {**first, "n": "repeated", "headers": {"try": "2"}}, {**first, "n": "reused", "text": "other"},
+            calls += [{**first, "n": "stored"}, {**first, "n": "repeated", "headers": {"b3": "1"}}, {**first, "n": "reused", "text": "other"},
                       {**first, "n": "reused", "key": "k"}, {**first, "n": "reused", "text": "other", "by_client": True}]
     calls += [send(mail, "$id", delay=60, n="reused", may_fail=True), send(mail, "?", op="request", n="reused", may_fail=True),
+              send(mail, "$id", headers={"to": "bob"}, n="reused", may_fail=True), send(mail, "own", id="own", headers={"try": "2"}, n="repeated"),
               send(other, "rejected", priority=1, may_fail=True), send(other, "its replacement", n="stored")]
     put(case, queue, "order")
     worker = serve(case, queue, 1, calls)
-    same([result["duplicate"] for result in worker.select(5, n="stored") + worker.select(4, n="repeated")], [False] * 5 + [True] * 4)
-    for result in worker.select(14, n="reused"):
+    same([result["duplicate"] for result in worker.select(5, n="stored") + worker.select(5, n="repeated")], [False] * 5 + [True] * 5)
+    for result in worker.select(15, n="reused"):
         same((result["ok"], result.get("code")), (False, "id_reused"))
         has(result["error"], "already sent a different message")
     for target in mail, audit:

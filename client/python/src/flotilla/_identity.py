@@ -21,6 +21,7 @@ from ._message import Json, header_bytes, member_bytes, serialize
 MAX_ID_LENGTH = 255
 JOB_PREFIX = "flotilla-job:"  # A node drops the repetition of such an id, whatever its content.
 RANDOM_PREFIX = 0xF107111A  # A node relies on such a UUID to be used by one call only.
+TRACE_HEADERS = ("traceparent", "tracestate", "b3")
 
 
 @dataclass(frozen=True)
@@ -60,7 +61,10 @@ class Attempt:
 
     def claim(self, destination: Destination, wanted: str, record: Json) -> Callable[[], object]:
         """Raises ApiError if the id names another message. Returns a function that frees the id again."""
-        content = _digest(serialize({name: value for name, value in record.items() if name != "headers"}))
+        # No node compares the messages of a job, so their headers count here. A tracer changes its own.
+        headers = record["headers"].items() if self.job_id in wanted else ()
+        compared = sorted((name, value) for name, value in headers if name not in TRACE_HEADERS)
+        content = _digest(serialize(record | {"headers": compared}))
         claims = self._contents.setdefault((destination, wanted), [])
         claims.append(content)
         if claims[0] != content:

@@ -13,12 +13,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._core import Core
-from ._identity import Attempt, begin_attempt
+from ._identity import TRACE_HEADERS, Attempt, begin_attempt
 from ._message import Json, Message, SendResult
 from ._sender import AsyncSender, BaseSender, Sender
 from ._threads import ThreadPool
 
-TRACE_HEADERS = ("traceparent", "tracestate", "b3")
 # These identify, route or schedule one message. A handler may well choose the lifetime that its job has.
 OWN_HEADER = re.compile(r"message-id$|reply-to$|flotilla-(?!ttl$)")
 BODY_HEADERS = {"content-type", "content-encoding"}
