@@ -19,7 +19,7 @@ const char *history_part(const struct record_header *replaced, char out[HISTORY_
 
 static void describe_death(const struct death *death, char text[TEXT_SIZE])
 {
-    static const char *const phrases[] = {[DEATH_REJECTED] = "A consumer rejected it in",
+    static const char *const phrases[] = {[DEATH_REJECTED] = "It was rejected in",
                                           [DEATH_EXPIRED] = "It expired in",
                                           [DEATH_MAXLEN] = "It did not fit into",
                                           [DEATH_DELIVERY_LIMIT] = "It used up its attempts in",

@@ -58,14 +58,9 @@ static int explain(const struct send *send, const struct publish_result *result,
         text[0] = '\0';
         return 0;
     }
-    if (result->status != ERR_NO_ROUTE) {
+    if (result->status != ERR_NO_ROUTE || returned->exchange[0] != '\0') {
         snprintf(text, size, "%s", error_message_or_text(result->status, result->message));
         return result->status;
-    }
-    if (returned->exchange[0] != '\0') {
-        snprintf(text, size, "exchange '%s' has no binding that matches the message with routing key '%s'",
-                 returned->exchange, returned->routing_key);
-        return ERR_NO_ROUTE;
     }
     snprintf(text, size, "there is no queue '%s' in virtual host '%s'", returned->routing_key, m->vhost);
     return ERR_UNKNOWN_QUEUE;
