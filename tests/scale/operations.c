@@ -385,6 +385,16 @@ static void queue_create(struct world *w)
     AMQP_CALL(&w->amqp, QUEUE_DELETE, .queue = TEXT("new"), .if_empty = true);
 }
 
+/* With several partitions, the home of each idempotency key is asked first. */
+static void queue_locate(struct world *w)
+{
+    world_call(w, "putQueue", "{'queue': 'keyed', 'settings': {'partitions': '2'}}");
+    world_call(w, "publishBatchToQueue",
+               "{'queue': 'keyed', 'messages': [{'key': 'k', 'idempotency_key': '1'}, "
+               "{'key': 'k', 'idempotency_key': '3'}]}");
+    AMQP_CALL(&w->amqp, QUEUE_DELETE, .queue = TEXT("keyed"));
+}
+
 /* The consumer waits at two logs, one of which borrows the rate from the other. */
 static void queue_offer(struct world *w)
 {
@@ -694,7 +704,7 @@ const struct operation operations[] = {
     REPEATED(queue_retry), REPEATED(queue_dead_letter), REPEATED(queue_transaction), REPEATED(native_queue),
     REPEATED(sqs_fifo), REPEATED(direct_reply), REPEATED(queue_describe), REPEATED(queue_browse),
     REPEATED(queue_purge), REPEATED(queue_alter), REPEATED(queue_create), REPEATED(queue_attach),
-    REPEATED(route_declined), REPEATED(queue_replay), REPEATED(queue_prioritize),
+    REPEATED(route_declined), REPEATED(queue_locate), REPEATED(queue_replay), REPEATED(queue_prioritize),
     REPEATED(queue_count), REPEATED(queue_offer), REPEATED(reply_queue), REPEATED(queue_bind), REPEATED(exchange_create),
 
     REPEATED(nats_publish), REPEATED(stream_publish), REPEATED(stream_filter), REPEATED(stream_describe),

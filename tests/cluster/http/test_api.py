@@ -167,7 +167,9 @@ def check_keys_and_batches(c, nodes):
         ordinary = {"value": "", "headers": {"message-id": "0"}}
         assert send(api, name, *keyed, {"value_base64": "!"}, keyed[0], ordinary) == [False] * 8 + [400, True, name == "keys-window"]
         assert send(nodes[1], name, *reversed(keyed)) == [True] * 8
-        assert nodes[2]("POST", f"/queues/{name}/messages", {}, headers={"Idempotency-Key": "3"})["duplicate"]
+        assert nodes[2]("POST", f"/queues/{name}/messages", {"value": "3"}, headers={"Idempotency-Key": "3"})["duplicate"]
+        others = [{**message, "value": "other"} for message in keyed] + [{**message, "key": "other"} for message in keyed if name != "keys-window"]
+        assert send(api, name, *others) == [name == "keys-window" or 422] * len(others)
     api("POST", "/queues/keys-missing/messages/batch", {"messages": [{}]}, 404)
     assert send(api, "keys-plain") == []
     assert send(api, "keys-plain", {"idempotency_key": "a", "headers": {"message-id": "b"}}, {"idempotency_key": "a", "headers": {"flotilla-dedup-id": ""}},
