@@ -20,8 +20,7 @@ static const struct listed undrawn_settings[] = {
      "They need an endpoint, which only webhooks/ has."},
     {"subjects latest-before deliver-subject", "They need a topic with subjects, which only protocols/ has."},
     {"stream max-age segment-bytes", "A stream has no state of messages. protocols/ reads one."},
-    {"dead-letter-strategy",
-     "A dead letter without a route would wait forever, so its queue would not drain."},
+    {"dead-letter-strategy", "exchanges/ has the checker of dead letters without a route."},
     {"amqp-nack", "It only selects the outcome that the AMQP frontend reports."},
     {"replicas", "Fewer than the cluster's default would not survive the faults."},
     {"hold", "Without it, a wrong clock lets retention delete messages, which the checkers take for a loss."},
@@ -41,10 +40,11 @@ static const struct listed undrawn_rules[] = {
 static const struct listed consumer_options[] = {
     {"lease_ms selector affinity is_failover isolates_attempts", "queues/workers.c"},
     {"ignores_delays priority", "queues/taps.c"},
+    {"retries_unseen", "queues/crash_trial.c"},
     {"is_consumer", "kafka/ and protocols/ have holders that only poll."},
     {"is_exclusive is_evictable seek_epoch spread", "protocols/pulsar_clients.c"},
     {"selector_syntax", "Not drawn: it changes only how the selector is parsed."},
-    {"held user client_user client_name client_address", "These are no options."},
+    {"held user filter_user client_user client_name client_address", "These are no options."},
     {NULL},
 };
 
