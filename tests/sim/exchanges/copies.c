@@ -33,6 +33,24 @@ static int64_t earliest_ms(const struct copies *c, const struct routed_message *
            (has(m->route.delayed, queue) && m->shape.delay_ms > error_ms ? m->shape.delay_ms - error_ms : 0);
 }
 
+static bool fails_without_route(const struct routed_message *m)
+{
+    return m->route.source == SOURCE_FAILING && m->route.is_unroutable;
+}
+
+static void send_to_rescue(struct routed_message *m)
+{
+    m->route = (struct modeled_route){SOURCE_FAILING, 1u << TARGET_RESCUE, .hashed_key = TOPOLOGY_NONE,
+                                      .is_unroutable = m->route.is_unroutable};
+}
+
+/* Returns true if the dead letter may take the new route although it does not have to. One that is not stored
+ * may still have been waiting for its only target. */
+static bool may_be_rescued(const struct copies *c, const struct routed_message *m)
+{
+    return c->is_rerouted && m->route.source == SOURCE_FAILING && (m->route.is_unroutable || !m->is_stored);
+}
+
 /* Omits the choice of a hash exchange until a delivery has shown it. */
 static unsigned targets_of(const struct copies *c, const struct routed_message *m)
 {
@@ -61,6 +79,8 @@ void copies_delivered(struct copies *c, unsigned number, enum topology_queue que
     ASSERT(number < c->count);
     struct routed_message *m = &c->messages[number];
     const char *name = topology_queue_names[queue];
+    if (queue == TARGET_RESCUE && may_be_rescued(c, m))
+        send_to_rescue(m);
     const int key = m->route.hashed_key;
     if (key != TOPOLOGY_NONE && c->hashed[key] == 0 && has(HASH_TARGETS & ~m->route.targets, queue))
         c->hashed[key] = 1u << queue;
@@ -81,6 +101,28 @@ void copies_release(struct copies *c)
     c->is_released = true;
     for (struct routed_message *m = c->messages; m < c->messages + c->count; m++)
         m->may_be_late = m->delivered == 0 && has(m->route.declined, TARGET_DECLINING);
+}
+
+void copies_reroute(struct copies *c)
+{
+    c->is_rerouted = true;
+    for (struct routed_message *m = c->messages; m < c->messages + c->count; m++)
+        if (c->unroutable == UNROUTABLE_WAITS && fails_without_route(m))
+            send_to_rescue(m);
+}
+
+/* Counts the stored dead letters of SOURCE_FAILING that had no route, and that no target has delivered. */
+static unsigned count_unrouted(const struct copies *c)
+{
+    unsigned count = 0;
+    for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++)
+        count += m->is_stored && fails_without_route(m) && m->delivered == 0;
+    return count;
+}
+
+unsigned copies_stranded(const struct copies *c)
+{
+    return c->unroutable == UNROUTABLE_WAITS && !c->is_rerouted ? count_unrouted(c) : 0;
 }
 
 unsigned copies_expected(const struct copies *c, enum topology_queue queue)
@@ -104,7 +146,9 @@ bool copies_are_delivered(const struct copies *c, unsigned targets, char *why, s
         const unsigned queue = (unsigned)__builtin_ctz(missing & targets);
         const bool is_spared = queue == TARGET_PURGED && m->sent_ms <= c->purged_ms;
         snprintf(why, why_size, "queue %s lacks %s%s%s", topology_queue_names[queue], describe(c, m),
-                 is_spared ? ", which a purge had to spare" : "",
+                 is_spared                ? ", which a purge had to spare"
+                 : m->route.is_unroutable ? ", which had to wait for a route"
+                                          : "",
                  m->route.declined != 0 ? ", which a sibling declines" : "");
         return false;
     }
@@ -134,12 +178,29 @@ static bool counts_declines(const struct copies *c, enum topology_queue queue,
     return false;
 }
 
+static bool counts_unroutable(const struct copies *c, const struct queue_stats *stats, char *why,
+                              size_t why_size)
+{
+    const uint64_t dropped = stats->removed[QUEUE_RULE_NO_ROUTE], unrouted = count_unrouted(c);
+    const uint64_t waiting = c->unroutable != UNROUTABLE_DROPPED ? stats->waiting : 0;
+    if (c->unroutable == UNROUTABLE_WAITS ? dropped == 0 && waiting >= unrouted
+                                          : dropped + waiting >= unrouted || stats->has_estimated_totals)
+        return true;
+    snprintf(why, why_size,
+             "queue %s has had %" PRIu64 " dead letters without a route, but %" PRIu64 " wait and %" PRIu64
+             " count as dropped",
+             topology_queue_names[SOURCE_FAILING], unrouted, stats->waiting, dropped);
+    return false;
+}
+
 bool copies_are_counted(const struct copies *c, const struct queue_stats stats[TOPOLOGY_QUEUES], char *why,
                         size_t why_size)
 {
     for (unsigned queue = TOPOLOGY_SOURCES; queue < TOPOLOGY_QUEUES; queue++)
         if (!counts_declines(c, queue, &stats[queue], why, why_size))
             return false;
+    if (!counts_unroutable(c, &stats[SOURCE_FAILING], why, why_size))
+        return false;
     const uint64_t purged = stats[TARGET_PURGED].removed[QUEUE_RULE_PURGE];
     uint64_t missing = 0;
     for (const struct routed_message *m = c->messages; m < c->messages + c->count; m++)
@@ -187,6 +248,7 @@ static void count_route(const struct copies *c, const struct routed_message *m)
     counters_add(counters, "routed_letters_by_reason", m->route.uses_reason);
     counters_add(counters, "routed_letters_by_alternate", m->route.uses_alternate);
     counters_add(counters, "routed_letters_declined", m->route.declined != 0);
+    counters_add(counters, "routed_letters_rescued", m->route.is_unroutable);
     counters_add(counters, "routed_letters_delayed", (m->delivered & m->route.delayed) != 0);
 }
 

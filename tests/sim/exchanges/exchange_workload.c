@@ -1,6 +1,7 @@
 /* Each client has at most one call, on a random node. A body begins with "#NUMBER#", which can also be found
  * in the envelope of a notification. */
 #include "tests/sim/exchanges/exchange_workload.h"
+#include "node/base/feature_level.h"
 #include "node/env/limit_usage.h"
 #include "node/env/thresholds.h"
 #include "node/service/queues/consume/leases.h"
@@ -25,11 +26,13 @@ enum stage {
     BINDING,
     RESTRICTING, /* The declining target gets its rule. */
     LOADING,
-    QUIET,    /* The full target is not read, and the others must get all their copies. */
-    PROBING,  /* Publishes fill the limited source with waiting copies. */
-    DRAINING, /* The full target is read, and must get a waiting copy. */
-    LIFTED,   /* It has no limit, and must get the rest. */
-    RELEASED, /* The declining target has no rule, and must get the dead letters that only it is to get. */
+    QUIET,      /* The full target is not read, and the others must get all their copies. */
+    PROBING,    /* Publishes fill the limited source with waiting copies. */
+    DRAINING,   /* The full target is read, and must get a waiting copy. */
+    LIFTED,     /* It has no limit, and must get the rest. */
+    RELEASED,   /* The declining target has no rule, and must get the dead letters that only it is to get. */
+    REDIRECTED, /* The failing source has an exchange without bindings, and must keep what had no route. */
+    REBOUND,    /* That exchange has a binding, whose queue must get those dead letters. */
     DONE,
 };
 
@@ -172,6 +175,11 @@ static void declare_queue(struct exchange_workload *w, struct definer *d, enum t
         set(d, "dead-letter-exchange", w->topology.exchanges[s->exchange].name);
         if (s->key != TOPOLOGY_NONE)
             set(d, "dead-letter-routing-key", topology_keys[s->key]);
+        if (s->reason == DEATH_REJECTED && s->drops_unroutable)
+            set(d, "dead-letter-strategy", "at-most-once");
+        /* Only a max-attempts that comes through the API is Flotilla's own. */
+        if (s->reason == DEATH_DELIVERY_LIMIT && !s->drops_unroutable)
+            d->queue.origin = SETTINGS_OF_API;
     }
     if (queue == SOURCE_EXPIRING)
         set(d, "ttl", "0ms");
@@ -204,6 +212,7 @@ static void define(struct exchange_workload *w, struct definer *d, unsigned inde
         {"max-message-bytes", NULL}, {SETTING_REDRIVE_ALLOW, NULL}, {SETTING_ACCESS_POLICY, NULL}};
     static const struct queue_setting unlimited = {"max-length", "none"};
     const struct session *session = &d->client.session;
+    const char *rescue = w->topology.exchanges[w->topology.rescue_exchange].name;
     d->req = (struct definition_req){0};
     if (w->stage == DECLARING && index < TOPOLOGY_QUEUES) {
         declare_queue(w, d, index);
@@ -218,6 +227,13 @@ static void define(struct exchange_workload *w, struct definer *d, unsigned inde
     } else if (w->stage == RELEASED) {
         queue_alter(session, &d->req, VHOST_DEFAULT, topology_queue_names[TARGET_DECLINING],
                     &lifted[w->topology.decline_rule], 1, on_defined);
+    } else if (w->stage == REDIRECTED) {
+        d->settings[0] = (struct queue_setting){"dead-letter-exchange", rescue};
+        queue_alter(session, &d->req, VHOST_DEFAULT, topology_queue_names[SOURCE_FAILING], d->settings, 1,
+                    on_defined);
+    } else if (w->stage == REBOUND) {
+        d->binding = (struct binding_meta){rescue, topology_queue_names[TARGET_RESCUE], .routing_key = ""};
+        binding_add(session, &d->req, VHOST_DEFAULT, &d->binding, on_defined);
     } else {
         queue_alter(session, &d->req, VHOST_DEFAULT, topology_queue_names[TARGET_FULL], &unlimited, 1,
                     on_defined);
@@ -425,7 +441,9 @@ static bool is_quiet(struct exchange_workload *w)
     char why[200];
     const uint64_t expected = copies_expected(&w->copies, TARGET_FULL),
                    stored = w->stats[TARGET_FULL].published;
-    const uint64_t reported = w->stats[SOURCE_EXPIRING].waiting + w->stats[SOURCE_FAILING].waiting;
+    const uint64_t failed = w->stats[SOURCE_FAILING].waiting;
+    const uint64_t reported =
+        w->stats[SOURCE_EXPIRING].waiting + failed - min_u64(failed, copies_stranded(&w->copies));
     if (!copies_are_delivered(&w->copies, ~(1u << TARGET_FULL), why, sizeof why))
         snprintf(w->why, sizeof w->why, "%s%s", expected > stored ? "beside a full target, " : "", why);
     else if (stored + reported < expected)
@@ -491,10 +509,13 @@ static uint64_t source_terms(const struct exchange_workload *w)
     return terms[SOURCE_EXPIRING] + terms[SOURCE_FAILING];
 }
 
+/* Disregards the waiting dead letters of a source that is yet to get a route for them. */
 static bool are_empty(struct exchange_workload *w)
 {
+    const bool lacks_route = w->copies.unroutable != UNROUTABLE_DROPPED && w->stage < REBOUND;
     for (unsigned q = 0; q < TOPOLOGY_QUEUES; q++) {
-        if (unsettled(&w->stats[q]) + w->stats[q].waiting > 0) {
+        const struct queue_stats *s = &w->stats[q];
+        if (q == SOURCE_FAILING && lacks_route ? unsettled(s) > s->waiting : unsettled(s) + s->waiting > 0) {
             snprintf(w->why, sizeof w->why, "queue %s is not empty", topology_queue_names[q]);
             return false;
         }
@@ -517,6 +538,20 @@ static void limit_nodes(struct exchange_workload *w, uint64_t limit)
             limit_override(n->node->env, LIMIT_WAITING_DEAD_LETTERS, limit);
 }
 
+/* Ends a stage from RELEASED on. */
+static void advance(struct exchange_workload *w)
+{
+    if (w->stage == REBOUND || w->copies.unroutable == UNROUTABLE_DROPPED) {
+        copies_finish(&w->copies);
+        limit_nodes(w, 0);
+        w->stage = DONE;
+    } else if (w->definers[w->stage - LIFTED].is_done) {
+        if (w->stage == REDIRECTED)
+            copies_reroute(&w->copies);
+        w->stage++;
+    }
+}
+
 static void judge_survey(struct exchange_workload *w)
 {
     if (w->stage == QUIET && is_quiet(w)) {
@@ -528,10 +563,8 @@ static void judge_survey(struct exchange_workload *w)
         w->stored_while_full = w->stats[TARGET_FULL].published;
         w->stage = DRAINING;
     } else if (w->stage >= DRAINING && are_accounted_for(w)) {
-        if (w->stage == RELEASED && are_empty(w)) {
-            copies_finish(&w->copies);
-            limit_nodes(w, 0);
-            w->stage = DONE;
+        if (w->stage >= RELEASED && are_empty(w)) {
+            advance(w);
         } else if (w->stage < RELEASED) {
             copies_release(&w->copies);
             w->stage = RELEASED;
@@ -651,8 +684,22 @@ static bool find_heavy(struct exchange_workload *w)
     return false;
 }
 
+/* See the table of dead letters without a route in docs/reference/messages.md. */
+static enum unroutable_fate unroutable_fate(const struct exchange_workload *w)
+{
+    const struct topology_source *s = &w->topology.sources[SOURCE_FAILING];
+    const uint32_t level = s->reason == DEATH_REJECTED ? FEATURE_LEVEL_1_1 : FEATURE_LEVEL_MIN;
+    if (s->drops_unroutable || !cluster_may_have_level(w->cluster, level))
+        return UNROUTABLE_DROPPED;
+    return cluster_always_has_level(w->cluster, level) ? UNROUTABLE_WAITS : UNROUTABLE_MAY_WAIT;
+}
+
 static void print_topology(const struct topology *t)
 {
+    for (const struct topology_source *s = t->sources; s < t->sources + TOPOLOGY_SOURCES; s++)
+        fprintf(stderr, "queue %s sends dead letters (%s%s) to exchange %s\n",
+                topology_queue_names[s - t->sources], death_reason_name(s->reason),
+                s->drops_unroutable ? ", dropped without a route" : "", t->exchanges[s->exchange].name);
     for (unsigned i = 0; i < t->binding_count; i++) {
         const struct binding_meta b = topology_binding(t, i);
         const int alternate = t->exchanges[t->bindings[i].source].alternate;
@@ -683,6 +730,7 @@ struct exchange_workload *exchange_workload_create(struct sim_cluster *cluster, 
     do
         topology_draw(&w->topology, cluster->sim);
     while (w->mode < PLAIN && !find_heavy(w));
+    w->copies.unroutable = unroutable_fate(w);
     if (is_verbose)
         print_topology(&w->topology);
     return w;

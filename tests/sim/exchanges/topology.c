@@ -165,6 +165,10 @@ void topology_draw(struct topology *t, struct sim *sim)
         t->bindings[t->binding_count++] = (struct topology_binding){t->exchange_count, s, false, &kinds[0]};
         add_exchange(t, topology_queue_names[s], EXCHANGE_FANOUT, false);
     }
+    t->sources[SOURCE_EXPIRING].drops_unroutable = true;
+    t->sources[SOURCE_FAILING].drops_unroutable = draw(sim, 4) == 0;
+    t->rescue_exchange = t->exchange_count;
+    add_exchange(t, "rescue", EXCHANGE_FANOUT, false);
 }
 
 /* ---- routing ---- */
@@ -237,6 +241,7 @@ static bool find_route(const struct topology *t, int source, const struct shape 
     const bool is_large = shape->is_large || (w.wrapped & declining) != 0; /* An envelope is large. */
     if (t->decline_rule == DECLINES_LARGE ? is_large : t->decline_rule == DECLINES_ALL || s != NULL)
         route->declined = reached & declining;
+    route->is_unroutable = s != NULL && reached == 0;
     route->is_held = s != NULL && reached != 0 && reached == route->declined;
     if (route->is_held)
         route->declined = 0;

@@ -18,6 +18,7 @@ enum topology_queue {
     TARGET_DECLINING,
     TOPOLOGY_QUEUES,
     TOPOLOGY_SOURCES = TARGET_LEFT,
+    TARGET_RESCUE = TARGET_LEFT, /* It finally gets the dead letters that have waited for a route. */
 };
 extern const char *const topology_queue_names[TOPOLOGY_QUEUES];
 
@@ -42,12 +43,14 @@ struct topology {
         const struct binding_kind *kind;
     } bindings[TOPOLOGY_BINDINGS_MAX];
     unsigned exchange_count, binding_count;
-    /* The first so many exchanges route to the targets. Each of the others leads to one source. */
+    /* The first so many exchanges route to the targets. Each of the next leads to one source. */
     unsigned router_count;
+    unsigned rescue_exchange; /* The last one, a fanout exchange without bindings. */
     struct topology_source {
         unsigned exchange; /* Its dead-letter exchange. */
         int key;           /* Its dead-letter routing key, or TOPOLOGY_NONE. */
         enum death_reason reason;
+        bool drops_unroutable; /* Its settings are those with which a letter does not wait for a route. */
     } sources[TOPOLOGY_SOURCES];
     enum decline_rule decline_rule;
 };
@@ -62,13 +65,14 @@ struct shape {
 
 /* The queues are masks of enum topology_queue. */
 struct modeled_route {
-    int source;        /* Where the message dies, or TOPOLOGY_NONE if it is published to the targets. */
-    unsigned targets;  /* They get one copy each. */
-    unsigned delayed;  /* Their copy, if they get one, waits for the message's delay. */
-    int hashed_key;    /* Unless it is TOPOLOGY_NONE, this key also selects TARGET_LEFT or TARGET_RIGHT. */
-    unsigned declined; /* They count their copy instead. */
-    bool is_held;      /* Its only target rejects this dead letter, which waits until that has no rule. */
-    unsigned matched;  /* The mask of the exchanges in which a binding has matched. */
+    int source;         /* Where the message dies, or TOPOLOGY_NONE if it is published to the targets. */
+    unsigned targets;   /* They get one copy each. */
+    unsigned delayed;   /* Their copy, if they get one, waits for the message's delay. */
+    int hashed_key;     /* Unless it is TOPOLOGY_NONE, this key also selects TARGET_LEFT or TARGET_RIGHT. */
+    unsigned declined;  /* They count their copy instead. */
+    bool is_held;       /* Its only target rejects this dead letter, which waits until that has no rule. */
+    bool is_unroutable; /* It is a dead letter that selects no queue. */
+    unsigned matched;   /* The mask of the exchanges in which a binding has matched. */
     bool uses_alternate, uses_reason;
 };
 
@@ -77,8 +81,8 @@ struct modeled_route {
 void topology_draw(struct topology *t, struct sim *sim);
 /* Returns the binding as a client would add it. The result points into `t`, and to constants. */
 struct binding_meta topology_binding(const struct topology *t, unsigned index);
-/* Draws a message, and returns its route. `source` may be TOPOLOGY_NONE. No target could get two copies, no
- * delay depends on a hash, and no dead letter waits forever. Returns false if it has found no such message.
+/* Draws a message, and returns its route. `source` may be TOPOLOGY_NONE. No target could get two copies, and
+ * no delay depends on a hash. Returns false if it has found no such message.
  */
 bool topology_draw_message(const struct topology *t, struct sim *sim, int source, struct shape *shape,
                            struct modeled_route *route);
