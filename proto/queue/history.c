@@ -17,9 +17,18 @@ const char *history_part(const struct record_header *replaced, char out[HISTORY_
     return out;
 }
 
-static void describe_death(const struct death *death, char text[TEXT_SIZE])
+/* Only the latest death has a count of deliveries. */
+static bool was_never_delivered(const struct record *record, const struct record_header *death)
 {
-    static const char *const phrases[] = {[DEATH_REJECTED] = "It was rejected in",
+    int64_t deliveries;
+    return death == message_header(record, HEADER_DEATH) &&
+           message_header_number(message_header(record, HEADER_DEAD_DELIVERIES), &deliveries) &&
+           deliveries == 0;
+}
+
+static void describe_death(const struct death *death, bool is_undelivered, char text[TEXT_SIZE])
+{
+    static const char *const phrases[] = {[DEATH_REJECTED] = "A consumer rejected it in",
                                           [DEATH_EXPIRED] = "It expired in",
                                           [DEATH_MAXLEN] = "It did not fit into",
                                           [DEATH_DELIVERY_LIMIT] = "It used up its attempts in",
@@ -27,7 +36,10 @@ static void describe_death(const struct death *death, char text[TEXT_SIZE])
     char repetitions[64] = "";
     if (death->count > 1)
         snprintf(repetitions, sizeof(repetitions), ", for the first of %" PRId64 " times", death->count);
-    snprintf(text, TEXT_SIZE, "%s %s%s.", phrases[death->reason], death->queue, repetitions);
+    snprintf(text, TEXT_SIZE, "%s %s%s.",
+             death->reason == DEATH_REJECTED && is_undelivered ? "It was declined by"
+                                                               : phrases[death->reason],
+             death->queue, repetitions);
 }
 
 static void describe_edit(const struct edit_entry *entry, const struct history_event *event,
@@ -56,7 +68,7 @@ static bool read_event(const struct record *record, size_t index, struct history
     struct edit_entry entry;
     if (message_header_has_name(h, HEADER_DEATH) && death_decode(h->value, h->value_size, &death)) {
         *event = (struct history_event){.time_ms = death.time_ms, .text = text};
-        describe_death(&death, text);
+        describe_death(&death, was_never_delivered(record, h), text);
         return true;
     }
     if (!edit_entry_decode(h, &entry))
