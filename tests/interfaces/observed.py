@@ -63,6 +63,7 @@ def json_output():
 def use_features(c):
     """Creates the series that exist only for an object, or after an event."""
     for line in ("topic create t --partitions 1 -c remote.storage.enable=true", "produce t a b", "consume t --group g --from beginning -n 1",
+                 "topic create gone --partitions 1", "produce gone a b", "consume gone --group behind --from beginning -n 1", "topic trim gone --before end --yes",
                  "topic create keys --partitions 1 -c cleanup.policy=compact", "queue create q --max-length 1 --dead-letter drop", "queue send q a b",
                  "queue create failing", "queue send failing a", "queue receive failing --outcome reject --timeout 1m"):
         c.tool(*line.split())

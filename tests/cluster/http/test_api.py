@@ -966,7 +966,8 @@ def test_backup():
         c.local("start")
         wait_until(lambda: api("GET", "/losses")["total"] == 1)
         api("POST", "/backup/take-over", status=409)
-        c.tool("cluster", "accept-loss", "--all", "--yes")
+        # The node may still be revising the loss, and then rejects the acceptance of the revision that the tool has seen.
+        wait_until(lambda: c.run_tool("cluster", "accept-loss", "--all", "--yes").returncode == 0)
         wait_until(lambda: "take-over" in api("GET", "/backup").get("failure", "") and api("GET", "/backup")["state"] == "conflict")
         api("POST", "/backup/restart", status=409)
         api("POST", "/backup/take-over")

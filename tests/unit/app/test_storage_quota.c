@@ -248,10 +248,13 @@ TEST(test_copies_of_one_dead_letter_for_empty_queues_stay_near_the_ceiling)
     }
 }
 
-TEST(test_subscriber_counts_the_dead_letters_that_it_declines)
+TEST(test_subscriber_keeps_or_counts_the_dead_letters_that_it_declines)
 {
-    uint64_t small = visitor_declare(&f->at[0], "small", "max-message-bytes=1024"),
+    uint64_t small = visitor_declare(&f->at[0], "small", "max-message-bytes=1024 dead-letter=drop"),
+             kept = visitor_declare(&f->at[0], "keeping.dead", ""),
              other = visitor_declare(&f->at[0], "other", "");
+    visitor_declare(&f->at[0], "keeping", "max-message-bytes=1024");
+    visitor_bind(&f->at[0], "amq.fanout", "keeping", "");
     visitor_bind(&f->at[0], "amq.fanout", "small", "");
     visitor_bind(&f->at[0], "amq.fanout", "other", "");
     visitor_declare(&f->at[0], "q", "ttl=1ms dead-letter-exchange=amq.fanout");
@@ -259,6 +262,7 @@ TEST(test_subscriber_counts_the_dead_letters_that_it_declines)
     AWAIT(visitor_describe(&f->at[0], other).ready == 20);
     router_fixture_run(f, 500);
     assert_int_equal(visitor_describe(&f->at[0], small).removed[QUEUE_RULE_DECLINED], 20);
+    assert_int_equal(visitor_describe(&f->at[0], kept).ready, 20);
 }
 
 TEST(test_restarted_node_learns_size_of_log_without_leader)

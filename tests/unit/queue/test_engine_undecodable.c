@@ -1,4 +1,5 @@
 /* Tests the records that a queue's filter cannot decode, together with the other settings of a queue. */
+#include "node/cluster/metadata/metadata_tables.h"
 #include "tests/unit/queue/helper_engine.h"
 
 #include <stdio.h>
@@ -40,6 +41,7 @@ TEST(test_each_undecodable_record_ends_once_with_any_setting)
 TEST(test_reason_is_one_that_version_1_0_knows_below_feature_level_2)
 {
     struct rig *r = rig_start(FILTER);
+    r->metadata->feature_level = FEATURE_LEVEL_MIN;
     rig_publish(r, 1, BROKEN(.color = "red"));
     rig_run(r, 20);
     const struct range *moving = range_set_at(&rig_committed_state(r)->open, 0);

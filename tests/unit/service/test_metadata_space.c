@@ -141,7 +141,8 @@ TEST(test_full_metadata_accepts_adjustments_and_then_only_deletions)
     assert_int_equal(change_schema(SCHEMA_DELETE_PERMANENTLY, "s"), 0);
     cluster_delete_queue(cluster, &op, metadata_queue(cluster_metadata(cluster), "/", "q")->id, on_done);
     assert_int_equal(await(), 0);
-    for (char name[] = "n0"; name[1] < '3'; name[1]++) {
+    /* Two of these make up for the filter of deleted names, which the first deletion of a queue adds. */
+    for (char name[] = "n0"; name[1] < '5'; name[1]++) {
         cluster_delete_topic(cluster, &op, name, on_done);
         assert_int_equal(await(), 0);
     }

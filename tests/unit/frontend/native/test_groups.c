@@ -357,7 +357,7 @@ TEST(test_group_is_described_listed_and_deleted_once_empty)
     json_int_t commit_time_ms;
     assert_int_equal(describe(&m.client, "admin", &d), 0);
     assert_json_contains(d, "'state':'stable','protocol':'native','assignor':'sticky'");
-    assert_json_contains(d, "'member_count':1,'members':[{'id':'first','instance':'worker-1'");
+    assert_json_contains(d, "'member_count':1,'missed':0,'members':[{'id':'first','instance':'worker-1'");
     assert_json_contains(d, "'host':'n2'"); /* A simulated client runs on its node's host. */
     assert_json_contains(d, "'topics':['orders'],'assigned':[{'topic':'orders','partitions':[0,1,2,3,4,5]}],"
                             "'target':[{'topic':'orders','partitions':[0,1,2,3,4,5]}]");
