@@ -99,6 +99,8 @@ struct partition {
     struct removals removals;
     struct offset_set skips;
     struct noted_overtaking *deletions, *rejected_reads; /* See overtaking.c. Each may be NULL. */
+    uint64_t role_ms; /* The env_now_ms of the opening or the last change of role, and the log end then. */
+    int64_t role_end_offset;
     struct bytes skip_epochs;   /* The leader epoch (u32) and the first offset (u64) of each skip. */
     int32_t skipped_floor_term; /* The highest term floor that a skip has named, or 0. */
     struct lost_offsets lost_offsets;

@@ -8,6 +8,7 @@
 enum {
     READS_KEPT = 32,
     DELETIONS_KEPT = 4,
+    CATCH_UP_MS = 5000, /* For the log and the cluster metadata, after a change of role. */
     READ_KEPT_MS =
         3600000, /* A slow consumer commits its jump only after the records that it has prefetched. */
 };
@@ -17,6 +18,7 @@ struct noted_overtaking {
     uint64_t time_ms; /* An env_now_ms. */
     uint64_t reader;  /* Of a read; 0 once it has looked up its new position. */
     uint64_t term;    /* The term in which this replica has led since a deletion, or 0. */
+    uint64_t delay_ms;
 };
 
 /* The partition's two arrays have the newest entry first, and unused ones are zeroed. */
@@ -32,10 +34,22 @@ void overtakings_note_start(struct partition *p, int64_t start)
         return;
     if (p->deletions == NULL)
         p->deletions = memory_zalloc(DELETIONS_KEPT * sizeof(struct noted_overtaking));
+
+    /* A replica that is catching up may apply what an earlier leader has enforced, even as the ready leader.
+     */
+    const uint64_t now_ms = env_now_ms(p->broker->env);
+    const bool is_inherited = now_ms - p->role_ms < CATCH_UP_MS && start <= p->role_end_offset;
+    const bool is_own = !is_inherited && raft_group_is_ready_leader(p->group);
     push(p->deletions, DELETIONS_KEPT,
-         (struct noted_overtaking){OVERTAKEN_ANYWHERE, start, start, env_now_ms(p->broker->env),
-                                   .term =
-                                       raft_group_is_ready_leader(p->group) ? raft_group_term(p->group) : 0});
+         (struct noted_overtaking){
+             OVERTAKEN_ANYWHERE, start, start, now_ms, .term = is_own ? raft_group_term(p->group) : 0,
+             .delay_ms = is_inherited ? INHERITED_DELETION_DELAY_MS : DELETION_DELAY_MS});
+}
+
+void overtakings_note_role(struct partition *p)
+{
+    p->role_ms = env_now_ms(p->broker->env);
+    p->role_end_offset = partition_end_offset(p);
 }
 
 void partition_note_overtaken(struct partition *p, uint64_t reader, int64_t offset)
@@ -49,7 +63,7 @@ void partition_note_overtaken(struct partition *p, uint64_t reader, int64_t offs
     const int64_t start = partition_start_offset(p);
     if (newest->reader != reader || newest->offset != offset || newest->start != start)
         push(newest, READS_KEPT,
-             (struct noted_overtaking){offset, start, start, env_now_ms(p->broker->env), reader, 0});
+             (struct noted_overtaking){offset, start, start, env_now_ms(p->broker->env), .reader = reader});
 }
 
 void partition_note_lookup(struct partition *p, uint64_t reader, int64_t offset)
@@ -75,6 +89,7 @@ static void encode(const struct noted_overtaking *n, uint64_t now_ms, struct byt
     bytes_put_u64(out, (uint64_t)n->start);
     bytes_put_u64(out, (uint64_t)n->end);
     bytes_put_u64(out, now_ms - n->time_ms);
+    bytes_put_u64(out, n->delay_ms);
 }
 
 void overtakings_encode(const struct partition *p, struct bytes *out)
@@ -92,12 +107,13 @@ void overtakings_encode(const struct partition *p, struct bytes *out)
 
 bool overtakings_next(struct reader *r, struct overtaking *o)
 {
-    if (reader_left(r) < 4 * sizeof(uint64_t))
+    if (reader_left(r) < 5 * sizeof(uint64_t))
         return false;
     o->offset = (int64_t)reader_u64(r);
     o->start = (int64_t)reader_u64(r);
     o->end = (int64_t)reader_u64(r);
     o->age_ms = (int64_t)reader_u64(r);
+    o->delay_ms = (int64_t)reader_u64(r);
     return o->offset >= OVERTAKEN_ANYWHERE && o->offset < o->start && o->start <= o->end && o->age_ms >= 0 &&
-           o->age_ms <= INT64_MAX / 2;
+           o->age_ms <= INT64_MAX / 4 && o->delay_ms >= 0 && o->delay_ms <= INT64_MAX / 4;
 }

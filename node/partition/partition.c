@@ -13,6 +13,7 @@
 #include "node/env/sabotage.h"
 #include "node/env/thresholds.h"
 #include "node/partition/internal_topic.h"
+#include "node/partition/overtaking.h"
 #include "node/partition/producers/chain.h"
 #include "node/partition/producers/producer_users.h"
 #include "proto/kafka/migration.h"
@@ -234,6 +235,7 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
         p->leader_start_term = term;
         p->leader_start_offset = p->high_watermark;
     }
+    overtakings_note_role(p);
     report_role(p);
     wake_later(p);
 }
@@ -440,6 +442,7 @@ static void on_opened(void *data, struct raft_group *group, const struct error *
         p->phase = PARTITION_RUNNING;
         p->announced_high_watermark = p->high_watermark;
         partition_metrics_init(&p->metrics, p, p->broker->options.metrics);
+        overtakings_note_role(p);
         report_role(p);
     } else {
         char quoted[320];

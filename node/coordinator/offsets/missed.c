@@ -6,6 +6,18 @@
 
 enum { ROUNDING_MS = 2 }; /* Of the clocks that date an overtaking. */
 
+/* Returns true if an overtaking has preceded a commit. In doubt it has, because a loss must not go
+ * unreported. The exception is a deletion up to exactly the committed offset: an application that trims what
+ * it has committed, as Kafka Streams does, would otherwise raise an alert with each change of the leader. */
+static bool precedes(const struct overtaking *o, struct trail_point commit,
+                     const struct deletion_report *report)
+{
+    const int64_t earliest_ms = report->time_ms - ROUNDING_MS - o->age_ms - o->delay_ms;
+    const int64_t latest_ms = report->received_ms + ROUNDING_MS - o->age_ms;
+    const bool is_trim_of_commit = o->offset == OVERTAKEN_ANYWHERE && o->start == commit.offset;
+    return (is_trim_of_commit ? latest_ms : earliest_ms) <= commit.time_ms;
+}
+
 /* Returns the first run of offsets that a commit from `from` to `to` has jumped over. It is empty, at
  * `to.offset`, if there is none. A fetch does not name its group, but another reader's overtaking matches
  * only if this group was behind the log start offset as well. */
@@ -17,13 +29,8 @@ static struct offset_run find_jump(int64_t from, struct trail_point to, const st
     reader_init(&r, report->overtakings->data, report->overtakings->size);
     while (overtakings_next(&r, &o)) { /* The newest of several reads at one offset comes first. */
         const int64_t first = o.offset == OVERTAKEN_ANYWHERE ? from : o.offset;
-        /* In doubt, a rejected read has preceded the commit. A mere deletion has followed it, as it does if
-         * the application trims what it has committed. */
-        const int64_t time_ms = (o.offset == OVERTAKEN_ANYWHERE ? report->received_ms + ROUNDING_MS
-                                                                : report->time_ms - ROUNDING_MS) -
-                                o.age_ms;
         if (from <= first && first < jump.first && first < o.start && o.start <= to.offset &&
-            time_ms <= to.time_ms)
+            precedes(&o, to, report))
             jump = (struct offset_run){first, min_i64(o.end, to.offset)};
     }
     return jump;

@@ -160,3 +160,61 @@ TEST(test_deleted_marker_is_no_missed_record)
         assert_int_equal(missed(groups_by_node[i]), 0);
     client_close(&admin);
 }
+
+/* Creates a group at offset 10 whose coordinator is not the partition's leader. Returns the leader's index.
+ */
+static uint32_t start_apart(char group[16], uint32_t replicas)
+{
+    create_orders(1, replicas);
+    local_nodes_connect(&cluster, 0, &admin);
+    produce_records(0, 100);
+    const uint32_t leader = find_leader(&admin, "orders", 0, 0) - 1;
+    client_close(&admin);
+    local_nodes_connect(&cluster, (leader + 1) % NODES, &admin);
+    name_group(group, (leader + 1) % NODES);
+    commit(group, 1, 10);
+    pass_seconds(30);
+    return leader;
+}
+
+TEST(test_jump_just_before_a_failover_is_counted)
+{
+    char group[16];
+    const uint32_t leader = start_apart(group, NODES);
+    sim_network_latency(cluster.sim, 1000, 2000); /* The clocks cannot order the trim and the commit. */
+    trim(40);
+    reset_from(10, EARLIEST);
+    commit(group, 1, 50);
+    local_nodes_kill_node(&cluster, leader);
+    pass_seconds(15);
+    assert_int_equal(missed(group), 30);
+    client_close(&admin);
+}
+
+TEST(test_jump_just_before_a_restart_of_the_leader_is_counted)
+{
+    char group[16];
+    const uint32_t leader = start_apart(group, 1);
+    trim(40);
+    reset_from(10, EARLIEST);
+    commit(group, 1, 50);
+    local_nodes_kill_node(&cluster, leader);
+    pass_seconds(3);
+    sim_host_restart(cluster.hosts[leader]);
+    local_nodes_start_node(&cluster, leader);
+    pass_seconds(15);
+    assert_int_equal(missed(group), 30);
+    client_close(&admin);
+}
+
+TEST(test_trim_to_the_committed_offset_before_a_failover_is_not_counted)
+{
+    char group[16];
+    const uint32_t leader = start_apart(group, NODES);
+    commit(group, 1, 40);
+    trim(40);
+    local_nodes_kill_node(&cluster, leader);
+    pass_seconds(15);
+    assert_int_equal(missed(group), 0);
+    client_close(&admin);
+}
