@@ -2,6 +2,7 @@
 #include "tests/sim/progress/retention_trial.h"
 #include "client/core/consumer/consumers.h"
 #include "client/core/consumer/inbox.h"
+#include "node/partition/overtaking.h"
 #include "proto/util/memory.h"
 #include "proto/util/minmax.h"
 #include "proto/util/units.h"
@@ -15,7 +16,8 @@ enum {
     GROUPS = 2,
     ROUNDS = 4,
     RECORDS_PER_ROUND = 12,
-    DOWN_MS = 7000, /* A leader that restarts sooner may not know what its predecessor has rejected. */
+    DOWN_MAX_MS = 7000, /* With the start of the process, it stays below INHERITED_DELETION_DELAY_MS. */
+    DOUBT_MS = INHERITED_DELETION_DELAY_MS + 1000, /* The second is for the leader's report. */
     SETTLE_MS = 6000,
 };
 
@@ -23,6 +25,12 @@ struct reader_group {
     const char *name;
     int64_t next, read; /* The offset after the last record that it has read, and the number of those. */
     int64_t reported;   /* The missed records that its consumers have reported to the application. */
+    struct reading {
+        int64_t first, end;
+        uint64_t committed_ns;
+    } readings[1 + ROUNDS];
+    unsigned reading_count;
+    int64_t doubtful; /* The records that it has read, and that a new leader may take for missed ones. */
 };
 
 struct trial {
@@ -30,6 +38,7 @@ struct trial {
     struct sim_client *client;
     struct reader_group groups[GROUPS];
     int64_t sent, start;
+    int64_t first_epoch; /* The partition's leader epoch before the first trim. */
     bool is_committing;
     int commit_status;
 };
@@ -66,8 +75,29 @@ static void send_records(struct trial *t, uint64_t count)
         t->sent = 1 + call(t, "produceRecord", json_pack("{ss ss}", "topic", TOPIC, "value", "x"), "offset");
 }
 
+static int64_t leader_epoch(struct trial *t)
+{
+    json_t *body;
+    json_int_t epoch = -1;
+    calls_run(t->run, "listPartitions", json_pack("{ss}", "topic", TOPIC), &body);
+    if (json_unpack(body, "{s[{sI}]}", "items", "leader_epoch", &epoch) != 0 && is_ok(t))
+        history_fail(&t->run->history, "listPartitions fails in the trial of retention");
+    json_decref(body);
+    return epoch;
+}
+
+/* Only the leader knows whether a group has read the records of a commit that a trim closely follows. */
+static void note_doubtful(struct trial *t, struct reader_group *g, int64_t offset)
+{
+    for (const struct reading *r = g->readings; r < g->readings + g->reading_count; r++)
+        if (offset < r->end && sim_now_ns(t->run->sim) - r->committed_ns <= DOUBT_MS * NS_PER_MS)
+            g->doubtful += max_i64(0, offset - max_i64(r->first, t->start));
+}
+
 static void trim(struct trial *t, int64_t offset)
 {
+    for (struct reader_group *g = t->groups; g < t->groups + GROUPS; g++)
+        note_doubtful(t, g, offset);
     t->start = offset;
     call(t, "trimTopic", json_pack("{ss sI}", "topic", TOPIC, "offset", (json_int_t)offset), "");
 }
@@ -78,9 +108,10 @@ static void may_kill_host(struct trial *t)
     struct sim_node *victim = &r->cluster.nodes[sim_random(r->sim, r->cluster.count)];
     if (sim_random(r->sim, 3) != 0 || !cluster_host_is_up(victim))
         return;
-    cluster_kill(victim, DOWN_MS * NS_PER_MS);
+    const uint64_t down_ms = 1 + sim_random(r->sim, DOWN_MAX_MS);
+    cluster_kill(victim, down_ms * NS_PER_MS);
     counters_add(r->counters, "retention_trial_kills", 1);
-    pass_time(r, DOWN_MS + SETTLE_MS);
+    pass_time(r, down_ms + SETTLE_MS);
 }
 
 /* ---- consumers ---- */
@@ -131,6 +162,7 @@ static void commit(struct trial *t, struct core_consumer *consumer)
 /* Starts a consumer, which reads up to an offset, commits and ends. */
 static void consume(struct trial *t, struct reader_group *g, int64_t end)
 {
+    const int64_t from = g->next;
     struct client_settings settings = t->client->settings;
     struct inbox *inbox = inbox_create(&(struct inbox_hooks){.wake = ignore_wake});
     snprintf(settings.group, sizeof(settings.group), "%s", g->name);
@@ -147,6 +179,7 @@ static void consume(struct trial *t, struct reader_group *g, int64_t end)
     if (g->next < end)
         history_fail(&t->run->history, "no progress: %s does not reach offset %" PRId64, g->name, end);
     commit(t, consumer);
+    g->readings[g->reading_count++] = (struct reading){max_i64(from, t->start), end, sim_now_ns(t->run->sim)};
     g->reported += inbox_missed(inbox);
     client_advance(t->client);
     core_consumer_destroy(consumer);
@@ -166,7 +199,8 @@ static void check_count(struct trial *t, const struct reader_group *g)
             break;
         pass_time(t->run, 500);
     }
-    if (counted != expected || g->reported != g->next - g->read)
+    const int64_t excess_max = counted > expected && leader_epoch(t) != t->first_epoch ? g->doubtful : 0;
+    if (counted < expected || counted > expected + excess_max || g->reported != g->next - g->read)
         history_fail(&t->run->history,
                      "wrong missed count: %s has read %" PRId64 " of %" PRId64 " records and missed %" PRId64
                      ", but the cluster counts %" PRId64 " and its consumers have reported %" PRId64,
@@ -207,6 +241,7 @@ void retention_trial_run(struct run *r)
     send_records(t, 1);
     for (struct reader_group *g = t->groups; g < t->groups + GROUPS && is_ok(t); g++)
         consume(t, g, 1);
+    t->first_epoch = leader_epoch(t);
     /* Below feature level 2, the cluster stores no count. */
     const bool counts = call(t, "getGroup", json_pack("{ss}", "group", t->groups[0].name), "missed") >= 0;
     for (unsigned i = 0; counts && i < ROUNDS && is_ok(t); i++)
