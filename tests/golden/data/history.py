@@ -241,7 +241,7 @@ def located_keys(c):
     repeated = probe("http", "POST", "/v1/queues/repeated/messages", {"value": "once"}, {"Idempotency-Key": "repeated"})
     for request in *requests, repeated, repeated:
         ask(c, request)
-    return [requests[0], requests[-1], call("listOffsets", topic="located"), call("getQueue", queue="repeated")]
+    return [*requests, call("listOffsets", topic="located"), call("getQueue", queue="repeated")]
 
 
 @part
