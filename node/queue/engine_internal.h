@@ -27,11 +27,14 @@ struct queue_engine {
 /* ---- engine.c ---- */
 
 void engine_wake(void *engine); /* Wakes the leader, if there is one. */
+void engine_send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result);
+
+/* ---- id_windows.c ---- */
+
 struct dedup *engine_dedup(struct queue_engine *e, enum id_kind kind); /* Creates it on first use. */
 /* Returns the window that the user has set for the log's queue or topic, or 0. */
 int64_t engine_chosen_window_ms(const struct queue_engine *e);
 int64_t engine_key_window_ms(const struct queue_engine *e, enum id_kind kind); /* Not for ID_OF_MESSAGE. */
-void engine_send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result);
 
 /* ---- appends.c ---- */
 

@@ -15,8 +15,9 @@
 #define TEXTS(X)                                                                                             \
     X(6, ids)                                                                                                \
     X(7, user)                                                                                               \
-    X(8, client) X(9, address) X(10, error) X(11, parent) X(12, trace_state) X(13, message_id)               \
-        X(14, correlation_id) X(15, body)
+    X(8, client)                                                                                             \
+    X(9, address) X(10, error) X(11, parent) X(12, trace_state) X(13, message_id) X(14, correlation_id)      \
+        X(15, body)
 
 static void copy_text(char *to, size_t capacity, const char *from)
 {
